@@ -13,7 +13,12 @@ from dataclasses import dataclass, replace
 from multiprocessing.pool import Pool
 
 from benchmarks import page
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole, Report
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    MemberStatus,
+    RaftRole,
+)
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan
@@ -113,7 +118,9 @@ def with_one_silent(seen: ClusterObservation) -> list[ClusterObservation]:
 
 def _reporting(seen: ClusterObservation, leader: str) -> ClusterObservation:
     nodes = tuple(
-        replace(node, report=Report(node.raft_id, 2, leader, 100, 100)) if node.raft_id else node
+        replace(node, report=MemberStatus(node.raft_id, 2, leader, 100, 100))
+        if node.raft_id
+        else node
         for node in seen.nodes
     )
     return replace(seen, nodes=nodes)

@@ -266,7 +266,7 @@ class _Script:
             view = self._raft.observe(sorted(_voters(self._now)))
             well = sum(
                 bool(one.leader or not self._can.membership_list)
-                and not (one.complaint or one.needed)
+                and not (one.unhealthy_reason or one.needed)
                 for one in view.reports.values()
             )
             return well == len(self._old) and not view.incomplete

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.page import Section, section, spread
-from quorumshift.domain.cluster.copies import Agreement
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from tests.servers.nats.cluster import NatsBench, binary
 
 STREAMS, CONSUMERS = 1000, 100

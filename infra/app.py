@@ -17,7 +17,7 @@ from infra.packaging import libraries
 from quorumshift import bundle
 from quorumshift.config import Configuration, load
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.domain.text import page
+from quorumshift.domain.text import escape_control_characters
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -53,7 +53,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
             terraform.check(loaded, output)
         refuse_conflicts(loaded)
     except InvalidConfiguration as error:
-        print(page(str(error)), file=sys.stderr)
+        print(escape_control_characters(str(error)), file=sys.stderr)
         raise SystemExit(2) from None
     use_bundled_node()
     disable_cache_unless_private()
@@ -68,7 +68,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         else:
             synthesize(configurations, output, layer=options.libraries)
     except libraries.CannotBuild as error:
-        print(page(str(error)), file=sys.stderr)
+        print(escape_control_characters(str(error)), file=sys.stderr)
         raise SystemExit(1) from None
 
 

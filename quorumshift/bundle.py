@@ -27,7 +27,7 @@ _OF_COMMANDS = (
     "domain/overview.py",
     "engines/codedeploy/adopt.py",
     "guard/commands.py",
-    "guard/overruling.py",
+    "guard/operator_overrides.py",
     "servers/declared/only_copy.py",
     "usecases/stopping.py",
 )

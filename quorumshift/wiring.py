@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.policy import Capabilities, Policy
-    from quorumshift.domain.deployment.marks import StopRequest
+    from quorumshift.domain.deployment.metadata import StopRequest
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.domain.maintenance.plan import DuePlan
     from quorumshift.domain.messages.outcome import Messages
@@ -59,12 +59,12 @@ if TYPE_CHECKING:
     from quorumshift.usecases.blue_repair import BlueRepair
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.command_steps import CommandSteps
+    from quorumshift.usecases.custom_checks import MetricAnalyzer, OwnChecks
     from quorumshift.usecases.ending import Finalizer, TrafficMeter
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.hook_checks import HookChecks
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
     from quorumshift.usecases.ownership import Ownership
     from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
     from quorumshift.usecases.pre_deploy import PreDeploySteps
@@ -394,7 +394,7 @@ class Wiring:
 
     def _analyzer(self) -> MetricAnalyzer:
         from quorumshift.adapters.aws.checks import CloudWatchMetrics
-        from quorumshift.usecases.own_checks import MetricAnalyzer
+        from quorumshift.usecases.custom_checks import MetricAnalyzer
 
         return MetricAnalyzer(
             checks=self.metric_checks,
@@ -410,7 +410,7 @@ class Wiring:
         """Whether the deployment passed the team's metric checks. Raises ``Transient``."""
         if not self.metric_checks:
             return True
-        from quorumshift.usecases.own_checks import votes_may_move
+        from quorumshift.usecases.custom_checks import votes_may_move
 
         return votes_may_move(deployment, self.evidence())
 
@@ -423,7 +423,7 @@ class Wiring:
             return None
         from quorumshift.adapters.aws.checks import LambdaCheckFunctions
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.own_checks import OwnChecks
+        from quorumshift.usecases.custom_checks import OwnChecks
 
         return OwnChecks(
             checks=asked,
@@ -608,7 +608,7 @@ class Wiring:
     @cached_property
     def periodic_reconciler(self) -> PeriodicReconciler:
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
-        from quorumshift.domain.handover.facts import derive_facts
+        from quorumshift.domain.handover.cluster_analysis import derive_facts
         from quorumshift.usecases.maintenance import build_redeploy_request
         from quorumshift.usecases.periodic import PeriodicReconciler
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.memory import Iteration
 from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.serialization import to_json
 from tasks.wiring import answers_ping, wiring
 
 

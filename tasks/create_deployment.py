@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from tasks.wiring import answers_ping, wiring
 
 
@@ -26,13 +26,13 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     )
     revision = state.revision
     # The mark is stored in the deployment, so that hooks can read its execution and options.
-    mark = mark_for(
+    mark = build_metadata(
         execution.id,
         revision.new,
         revision.old,
         irreversible=state.irreversible,
         approve=request.approval,
-        was=revision.serves,
+        previous_digest=revision.serves,
         ignored_alarms=state.ignored_alarms,
         ignores_all_alarms=request.ignore_alarms,
         allows_degraded=state.allows_degraded,

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.poll import embedded
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import kept
-from quorumshift.domain.recovery.gaps import METRIC, Gap, cannot_observe
+from quorumshift.domain.recovery.gaps import METRIC, ProtectionGap, cannot_observe
+from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
 from quorumshift.usecases.periodic import PeriodicResult
 from tasks.wiring import answers_ping, retry_budget, wiring
@@ -31,7 +31,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 def run_and_report(
     reconcile: Callable[[], PeriodicResult],
     context: object,
-    describe_error: Callable[[Exception], Gap] = lambda error: cannot_observe(str(error)),
+    describe_error: Callable[[Exception], ProtectionGap] = lambda error: cannot_observe(str(error)),
 ) -> dict[str, Any]:
     """Run ``reconcile`` with retries, then log its result and notify the operator.
 

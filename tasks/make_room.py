@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.marks import make_room
+from quorumshift.domain.deployment.metadata import build_preemption_record
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.starting import Preemption, Preemptor
 from tasks.wiring import answers_ping, wiring
 
@@ -21,6 +21,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     state = DeployState.read(event)
     previous = state.optional(Preemption, "room")
     request = state.request
-    stop_record = make_room(state.execution.name, request.initiator, request.what())
+    stop_record = build_preemption_record(state.execution.name, request.initiator, request.what())
     preemptor = Preemptor(app.monitor, app.deployments, state.allows_degraded)
     return dict(to_json(preemptor.poll(previous, state.timing.poll_seconds, stop_record)))

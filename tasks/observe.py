@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.names import REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
 from quorumshift.usecases.handover import inherit_override
 from tasks.wiring import answers_ping, evidence, wiring

@@ -6,10 +6,10 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.planning import plan_next_step
 from tasks.wiring import answers_ping, wiring
 

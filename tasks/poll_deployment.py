@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.poll import (
     DeploymentDecision,
     DeploymentObservation,
     poll_metrics,
 )
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
 from quorumshift.usecases.watching import PollIntervals
 from tasks.wiring import answers_ping, wiring
@@ -31,14 +31,14 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     observation = replace(app.monitor, allows_degraded=allows_degraded).poll(
         state.deployment.id, previous, PollIntervals.of(state), state.missed.count
     )
-    if observation.unseen:
-        logger.warning("Could not poll the deployment: %s", observation.unseen)
+    if observation.aws_error:
+        logger.warning("Could not poll the deployment: %s", observation.aws_error)
     else:
         emit_metrics(poll_metrics(app.settings.service, observation, previous))
         if (
             allows_degraded
-            and observation.meaning
-            and observation.meaning.decision is DeploymentDecision.WAIT
+            and observation.assessment
+            and observation.assessment.decision is DeploymentDecision.WAIT
         ):
             app.blue_repair.run(state.deployment.id)
     return dict(to_json(observation))

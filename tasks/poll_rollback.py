@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.watching import PollIntervals, RollbackStatus
 from tasks.wiring import answers_ping, wiring
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.data import to_json
-from quorumshift.domain.recovery.lone_restart import Recovered
+from quorumshift.domain.recovery.quorum_recovery import Recovered
+from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
 from tasks.wiring import answers_ping, wiring
 

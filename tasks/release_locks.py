@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.adapters.aws import custom_resource
-from quorumshift.domain.data import table
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import one_line
 from quorumshift.logs import logger
 from tasks.wiring import answers_ping, retry_budget, wiring
@@ -25,7 +25,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     released = []
     failure = ""
-    properties = table(event, "ResourceProperties")
+    properties = get_mapping(event, "ResourceProperties")
     try:
         if "Observer" in properties:
             failure = _build_lifecycle().verify_installation(event, properties)

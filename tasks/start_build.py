@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.deployment.marks import build_mark
+from quorumshift.domain.deployment.metadata import hash_execution_id
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, wiring
@@ -20,5 +20,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     request = state.request
     if request.source is None:
         raise InvalidRequest("source: missing; StartBuild requires a commit to build")
-    mark = build_mark(state.execution.id)  # identifies the build as this execution's
+    mark = hash_execution_id(state.execution.id)  # identifies the build as this execution's
     return {"id": wiring().builds.start(request.source, mark), "waited": 0}

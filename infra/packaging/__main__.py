@@ -16,7 +16,7 @@ from pathlib import Path
 
 from infra.packaging import libraries, packages
 from quorumshift import bundle
-from quorumshift.domain.text import page
+from quorumshift.domain.text import escape_control_characters
 from quorumshift.function_specs import PACKAGES
 from quorumshift.names import kebab
 
@@ -47,7 +47,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     try:
         written = build(options.output)
     except libraries.CannotBuild as error:
-        print(page(str(error)), file=sys.stderr)
+        print(escape_control_characters(str(error)), file=sys.stderr)
         raise SystemExit(1) from None
     for file in written:
         print(f"{file.stat().st_size:>9,}  {file.relative_to(options.output)}")

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from quorumshift.adapters.connection import CallFailed, in_parallel
 from quorumshift.adapters.http import SUCCESS, Upload, post
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses, TaskStatus
+from quorumshift.domain.serialization import to_json
 
 _SECONDS = 5.0
 _RESTART_SECONDS = 60.0

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift import registry
-from quorumshift.adapters.aws.client import chunks, code, every
+from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.adapters.aws.ecs.architecture import read_architecture
 from quorumshift.adapters.aws.ecs.instances import EcsInstances, host_ports
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
@@ -33,7 +33,7 @@ from quorumshift.domain.deployment.existing_service import hook_roles, listener_
 from quorumshift.domain.deployment.strategy import minutes_in_all, strategy_of
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import EcrRegistry
-from quorumshift.guard.fitness import keeps_data
+from quorumshift.guard.service_requirements import keeps_data
 
 T = TypeVar("T")
 Json = Mapping[str, Any]
@@ -122,7 +122,7 @@ class ServiceReader:
     def alike(self, seen: RunningService) -> list[str]:
         """Name the rolling services of the cluster that run one task with the same image."""
         ecs, found = self.ask("ecs"), []
-        arns = [*every(ecs.list_services, "serviceArns", cluster=self._cluster, maxResults=100)]
+        arns = [*paginate(ecs.list_services, "serviceArns", cluster=self._cluster, maxResults=100)]
         for some in chunks(arns, _AT_ONCE):
             for one in ecs.describe_services(cluster=self._cluster, services=some)["services"]:
                 if one.get("status") == "ACTIVE" and one.get("desiredCount") == 1 and _rolls(one):
@@ -138,7 +138,7 @@ class ServiceReader:
                 cluster=self._cluster, services=[name], include=["TAGS"]
             )
         except ClientError as error:
-            if code(error) != "ClusterNotFoundException":
+            if aws_error_code(error) != "ClusterNotFoundException":
                 raise
             raise InvalidRequest(
                 f"ECS cluster {self._cluster} was not found. Check the name, account and region"
@@ -294,12 +294,12 @@ class ServiceReader:
 
     def _listeners(self, balancer: str) -> dict[str, Json]:
         asked = self.ask("elbv2").describe_listeners
-        found = every(asked, "Listeners", "NextMarker", "Marker", LoadBalancerArn=balancer)
+        found = paginate(asked, "Listeners", "NextMarker", "Marker", LoadBalancerArn=balancer)
         return {str(one["ListenerArn"]): one for one in found}
 
     def _rules(self, listener: str) -> list[Json]:
         asked = self.ask("elbv2").describe_rules
-        return list(every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener))
+        return list(paginate(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener))
 
     def with_namesakes(self, seen: RunningService) -> RunningService:
         """``cdk deploy`` would replace the resources of a stack that is named like one of ours."""
@@ -308,7 +308,7 @@ class ServiceReader:
             try:
                 (found,) = self.ask("cloudformation").describe_stacks(StackName=stack)["Stacks"]
             except ClientError as error:
-                if code(error) != "ValidationError":  # which means that there is none
+                if aws_error_code(error) != "ValidationError":  # which means that there is none
                     raise
                 continue
             if not str(found.get("Description")).startswith(f"Service {name}: "):
@@ -322,7 +322,7 @@ class ServiceReader:
             seen = replace(seen, our_stack=seen.our_stack or stack)
         if seen.without_group and not seen.our_stack:
             listing = self.ask("codedeploy").list_applications
-            if name in every(listing, "applications"):
+            if name in paginate(listing, "applications"):
                 return replace(seen, namesake=f"the CodeDeploy application {name}")
         return seen
 
@@ -337,7 +337,7 @@ class ServiceReader:
         except (ClientError, BotoCoreError, InvalidRequest, KeyError, IndexError) as error:
             why = "AWS returned no result"
             if isinstance(error, ClientError):
-                why = f"{error.operation_name}: {code(error)}"
+                why = f"{error.operation_name}: {aws_error_code(error)}"
             elif isinstance(error, BotoCoreError):
                 why = type(error).__name__
             self.unseen.append(f"{what} could not be read ({why})")

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, every
+from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.adapters.aws.guards import WORKERS, InstalledGuard
 from quorumshift.adopt.recognition import container_of, recognise
 from quorumshift.domain.overview import Unguarded
@@ -20,7 +20,7 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
     """Return them in the order of their names. Only services with rolling deployments count."""
 
     def named(cluster: str) -> list[tuple[str, list[str]]]:
-        arns = every(ecs.list_services, "serviceArns", cluster=cluster, maxResults=100)
+        arns = paginate(ecs.list_services, "serviceArns", cluster=cluster, maxResults=100)
         free = [n for n in map(_name, arns) if not any(one.covers(cluster, [n]) for one in guards)]
         return [(cluster, some) for some in chunks(free, 10)]
 
@@ -32,7 +32,7 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
         return _server(ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])
 
     with ThreadPoolExecutor(WORKERS) as pool:
-        clusters = map(_name, every(ecs.list_clusters, "clusterArns"))
+        clusters = map(_name, paginate(ecs.list_clusters, "clusterArns"))
         batches = [one for its in pool.map(named, clusters) for one in its]
         services = [one for its in pool.map(described, batches) for one in its]
         revisions = sorted({one["taskDefinition"] for _, one in services})

@@ -17,7 +17,7 @@ from quorumshift.cli.service import Service, tell
 from quorumshift.config.choices import SERVERS
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, SnapshotFailed
-from quorumshift.domain.recovery.lone_restart import ManualStep, SavedSnapshot
+from quorumshift.domain.recovery.quorum_recovery import ManualStep, SavedSnapshot
 from quorumshift.domain.recovery.retention import age_of, last_before_losses, stamp
 from quorumshift.guard.decisions.backups import why_missing
 from quorumshift.guard.model.journals import Journal

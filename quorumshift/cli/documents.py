@@ -1,6 +1,6 @@
 """What each command prints with ``--output json``, as types and as JSON Schemas.
 
-A dataclass is described as ``quorumshift/domain/data.py`` writes it, and a ``TypedDict`` as it
+A dataclass is described as ``quorumshift/domain/serialization.py`` writes it, and a ``TypedDict`` as it
 stands. Descriptions come from the docstrings, in both forms that we use: a paragraph with the
 field's name, or a text below the field.
 
@@ -25,20 +25,20 @@ from typing import Annotated, Any, TypedDict
 
 from quorumshift.doctor.checks import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
-from quorumshift.domain.data import aliases, key_of, stored_fields, to_json
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.overview import GuardRow, Unguarded
-from quorumshift.domain.recovery.gaps import Gap
-from quorumshift.domain.recovery.lone_restart import Recovered
+from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.rules import DueNode, Phase, Rule
+from quorumshift.domain.serialization import aliases, key_of, stored_fields, to_json
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.ports.deployments import Hold
-from quorumshift.probe.questions import Finding, Left, Question
+from quorumshift.probe.questions import Finding, LeftoverResource, Question
 from quorumshift.report.backups import SnapshotStatus
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.nodes import NodeRow
@@ -50,6 +50,15 @@ DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null"}
 _NAMES = r"(?:``\w+``(?:, )?)+: "
 _FIELD = re.compile(rf"^({_NAMES})(.*?)(?=^{_NAMES}|\Z|\n\n)", re.M | re.S)
+_PUBLISHED_NAMES = {
+    "DeploymentStatus": "Progress",
+    "LeftoverResource": "Left",
+    "MemberListSource": "Membership",
+    "MemberStatus": "Report",
+    "ProtectionGap": "Gap",
+    "ReplacementReason": "Due",
+}
+"""The names under ``$defs`` that differ from the class name. Programs may refer to them."""
 
 Schema = dict[str, Any]
 _NONE = object()
@@ -87,7 +96,7 @@ def _schema(kind: Any, defs: dict[str, Schema]) -> Schema:
         return {"type": "object", "additionalProperties": _schema(arguments[1], defs)}
     if not isinstance(kind, type):
         raise TypeError(f"{kind} has no JSON form here")
-    name = kind.__name__
+    name = _PUBLISHED_NAMES.get(kind.__name__, kind.__name__)
     if name not in defs:
         defs[name] = {}  # a type may hold itself
         defs[name] = _member(kind) if issubclass(kind, enum.Enum) else _object(kind, defs)
@@ -338,7 +347,7 @@ class _Held(TypedDict, total=False):
     hold: Hold | None
     pendingSettings: str
     risk: str
-    misrouted: Gap
+    misrouted: ProtectionGap
     trafficUnchecked: str
     repair: str
     unlock: Unlock | None
@@ -394,7 +403,7 @@ class Status(_Held):
     cluster: Verdict | None
     tasks: str
     nodes: list[NodeRow] | None
-    gaps: list[Gap]
+    gaps: list[ProtectionGap]
     trouble: str
 
 
@@ -483,7 +492,7 @@ class Questions(TypedDict):
 class _Left(TypedDict):
     """``left``: the probe's resources that could not be removed."""
 
-    left: list[Left]
+    left: list[LeftoverResource]
 
 
 class _Keys(TypedDict, total=False):

@@ -12,8 +12,8 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.domain.text import one_line, page
-from quorumshift.report.wrapping import fitted
+from quorumshift.domain.text import escape_control_characters, one_line
+from quorumshift.report.wrapping import wrap_for_terminal
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import ExecutionResult
@@ -61,10 +61,10 @@ def add_debug(command: Any) -> None:
     )
 
 
-def say(command: str, what: object, code: ExitCode) -> int:
+def report_exit(command: str, what: object, code: ExitCode) -> int:
     """Print one line on standard error, and return ``code``. A terminal gets it folded."""
     line = one_line(f"quorumshift {command}: {what}")
-    print(fitted(line, sys.stderr), file=sys.stderr, flush=True)
+    print(wrap_for_terminal(line, sys.stderr), file=sys.stderr, flush=True)
     return code
 
 
@@ -72,7 +72,7 @@ def broke(command: str, error: Exception) -> int:
     """Report an unexpected error in one line."""
     text = " ".join(str(error).split())
     what = f"{type(error).__name__}: {text[:LONGEST]}"
-    return say(
+    return report_exit(
         command, f"unexpected error: {what}; rerun with --debug for a traceback", ExitCode.BROKEN
     )
 
@@ -84,11 +84,11 @@ def ended(
     try:
         return act(options)
     except InvalidRequest as error:
-        return say(command, error, ExitCode.USAGE)
+        return report_exit(command, error, ExitCode.USAGE)
     except QuorumshiftError as error:
-        return say(command, error, ExitCode.BROKEN)
+        return report_exit(command, error, ExitCode.BROKEN)
     except KeyboardInterrupt:
-        return say(command, "interrupted", ExitCode.INTERRUPTED)
+        return report_exit(command, "interrupted", ExitCode.INTERRUPTED)
     except Exception as error:
         if options.debug:
             raise
@@ -103,7 +103,12 @@ def tracebacks_made_safe(line: Callable[[str], str] = str) -> None:
         kind: type[BaseException], error: BaseException | None, where: TracebackType | None
     ) -> None:
         lines = "".join(traceback.format_exception(kind, error, where)).split("\n")
-        print(page("\n".join(map(line, lines))), end="", file=sys.stderr, flush=True)
+        print(
+            escape_control_characters("\n".join(map(line, lines))),
+            end="",
+            file=sys.stderr,
+            flush=True,
+        )
 
     def show_of_thread(ended: threading.ExceptHookArgs) -> None:
         if ended.exc_type is not SystemExit:  # as Python's own does

@@ -12,21 +12,21 @@ from quorumshift.domain.cluster.naming import services_of_absent, stable_names
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed, Transient
-from quorumshift.domain.handover.facts import derive_facts
-from quorumshift.domain.recovery.gaps import Gap, as_deployed
+from quorumshift.domain.handover.cluster_analysis import derive_facts
+from quorumshift.domain.recovery.gaps import ProtectionGap, as_deployed
 from quorumshift.guard.aws.alerts import gap_of_error
 from quorumshift.guard.aws.store import STATE
 from quorumshift.guard.decisions.identity import outsiders
-from quorumshift.guard.fitness import limits_of
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.observation import Limits, Observation
+from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.services import ServiceTasks
+from quorumshift.guard.service_requirements import limits_of
 from quorumshift.ports.deployments import NodeByNode
 from quorumshift.report.duration import Estimate, estimate
+from quorumshift.report.execution_data import arn_suffix
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.guard_plan import outdating, preview_nodes
 from quorumshift.report.nodes import NodeRow
-from quorumshift.report.reading import short
 
 if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
@@ -69,7 +69,7 @@ def observe_fleet(service: Service) -> FleetState:
 
 def as_the_guard_sees(
     service: Service, cluster: ClusterObservation, each: Sequence[ServiceTasks]
-) -> tuple[Observation, Limits]:
+) -> tuple[Observation, GuardSettings]:
     """Complete an observation of the nodes, so that a command can ask the guard's decisions."""
     deployments, settings = cast("RollingDeployments", service.deployments), service.settings
     services, judge = deployments.fleet.survey(), Cluster(service)
@@ -82,7 +82,7 @@ def as_the_guard_sees(
     return seen, limits_of(settings)
 
 
-def gap_of_table(deployments: RollingDeployments) -> Gap | None:
+def gap_of_table(deployments: RollingDeployments) -> ProtectionGap | None:
     """Return the gap of a guard whose table does not answer. That it denies this caller says
     nothing about the guard."""
     try:
@@ -145,7 +145,7 @@ def with_services(
         for row in rows
     )
     return tuple(
-        replace(row, service=owners[row.task], revision=short(revisions.get(row.address)))
+        replace(row, service=owners[row.task], revision=arn_suffix(revisions.get(row.address)))
         if row.task in owners
         else row
         for row in named

@@ -24,8 +24,7 @@ from quorumshift.cli.guard_fleet import (
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.cli.views import Order, Tasks, Views
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.naming import named
-from quorumshift.domain.data import table, to_json
+from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import (
     DeploymentRefused,
@@ -37,10 +36,11 @@ from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.rules import Rule
+from quorumshift.domain.serialization import get_mapping, to_json
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.advice import (
     READ_LOGS,
-    hung,
+    find_hung_nodes,
     next_step,
     on_hold,
     takes_a_fix,
@@ -54,19 +54,19 @@ from quorumshift.guard.decisions.revisions import changing, edits_first_service,
 from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report import guard_plan as plan
-from quorumshift.report.answers import advice_to_follow
 from quorumshift.report.guard_view import MARK
 from quorumshift.report.nodes import NodeRow, count_line, node_rows
 from quorumshift.report.pages import preview_page
 from quorumshift.report.plan import as_json
+from quorumshift.report.status_summary import advice_to_follow
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation, Node
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.logged_action import LoggedAction
-    from quorumshift.domain.recovery.gaps import Gap
-    from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+    from quorumshift.domain.recovery.gaps import ProtectionGap
+    from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
     from quorumshift.domain.request.preview import Preview
     from quorumshift.domain.request.request import Request
     from quorumshift.guard.deployments import RollingDeployments
@@ -103,7 +103,7 @@ class GuardViews(Views):
         state = observe_fleet(self.service)
         if all(node.report and node.report.leader for node in state.seen.nodes):
             return None
-        nodes = hung(*as_the_guard_sees(self.service, state.seen, state.services))
+        nodes = find_hung_nodes(*as_the_guard_sees(self.service, state.seen, state.services))
         return next((node for node in nodes if node.task == pick(state.seen, state.tasks)), None)
 
     def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
@@ -120,7 +120,7 @@ class GuardViews(Views):
         rows, _ = self.nodes(seen, self.service.configuration.raft.policy, deploying=False)
         return {row.address: row.stable_name for row in rows}
 
-    def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
+    def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
         each = self._reader.services()
         known, limits = as_the_guard_sees(self.service, seen, each)
 
@@ -140,8 +140,11 @@ class GuardViews(Views):
             found["quorum"] = False
         if not advice and (record := on_hold(known)):
             twins = bool((hold := self.hold()) and hold.twins)
-            command = record.way_out(twins=twins) or None
-            return found | {"next": record.ways_out(twins=twins), "nextCommand": command}
+            command = record.suggest_hold_command(twins=twins) or None
+            return found | {
+                "next": record.explain_hold_options(twins=twins),
+                "nextCommand": command,
+            }
         if is_lost or any(gap.code == QUORUM_LOST for gap in gaps):
             advice = advice or READ_LOGS
         return found | ({"next": advice} if advice else {})
@@ -157,7 +160,7 @@ class GuardViews(Views):
     def recommend_repair(self, seen: ClusterObservation) -> str:
         return ""  # the guard's advice comes from `health`
 
-    def check_traffic(self, seen: ClusterObservation) -> tuple[Gap | None, str]:
+    def check_traffic(self, seen: ClusterObservation) -> tuple[ProtectionGap | None, str]:
         return None, ""  # the guard doesn't manage a listener
 
     def status(
@@ -174,7 +177,7 @@ class GuardViews(Views):
         if running and record and "nextCommand" in found and running["deployment"] != record.id:
             del found["nextCommand"]  # somebody is ending the hold
             found["next"] = advice_to_follow(found)
-        if unblock := table(running or {}, MARK).get("unblock"):
+        if unblock := get_mapping(running or {}, MARK).get("unblock"):
             found.setdefault("next", unblock)
         if unlock := self._unlock:
             found.setdefault("next", "when you are done, run `quorumshift resume`")
@@ -278,7 +281,7 @@ class GuardViews(Views):
         if state.busy:
             return Order(busy=state.busy)
         verdict = Cluster(service).verdict(state.seen)
-        why = named(verdict.sentence, self.names(state.seen))
+        why = replace_addresses_with_names(verdict.sentence, self.names(state.seen))
         sick = verdict.decision is not Decision.PROCEED
         if sick and takes_a_fix(*as_the_guard_sees(service, state.seen, state.services)):
             return Order(
@@ -378,7 +381,7 @@ def _with_rules(
     nodes: Sequence[NodeRow], found: dict[str, Any], held: Sequence[ServiceTasks]
 ) -> tuple[NodeRow, ...]:
     """Give each due node the rule that holds it. ``held``: the services of a hold."""
-    due, progress = table(found, "due"), table(table(found, "execution"), MARK)
+    due, progress = get_mapping(found, "due"), get_mapping(get_mapping(found, "execution"), MARK)
     outdated = {task for one in held for task in one.outdated}
     rules = {one["address"]: due.get("rule") for one in due.get("nodes", ())}
     rules |= {one.address: Rule.HELD.value for one in nodes if one.task in outdated}

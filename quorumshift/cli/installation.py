@@ -13,7 +13,7 @@ import sys
 from importlib.util import find_spec
 
 from quorumshift import bundle
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.text import and_list
 
@@ -76,7 +76,7 @@ def run_module(command: str, module: str, *arguments: str) -> int:
     """Run a module of ``infra`` in its own process, because it starts Node. Returns its exit
     code."""
     if importlib.util.find_spec("aws_cdk") is None:
-        return say(
+        return report_exit(
             command, f"the `cdk` extra is not installed; {how_to_add('cdk')}", ExitCode.USAGE
         )
     known = [str(bundle.root()), str(bundle.sources()), *filter(None, sys.path)]

@@ -23,9 +23,9 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
 from quorumshift.cli.service import Service, somebody, tell
-from quorumshift.domain.data import table
-from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.report.views import view_of
 from quorumshift.report.web.page import as_html
 
@@ -319,9 +319,9 @@ class WebView:
                 return self._answer(pause, approved=approves)
         raise InvalidRequest(f"unknown action: {action}")
 
-    def _answer(self, pause: Pause, *, approved: bool) -> str:
+    def _answer(self, pause: ApprovalPoint, *, approved: bool) -> str:
         running = self._service.deployments.active()
-        if running is None or running != table(self.model.document, "deployment").get("id"):
+        if running is None or running != get_mapping(self.model.document, "deployment").get("id"):
             raise QuorumshiftError("the deployment on this page is no longer running")
         _, said = self._service.approver.decide(running, pause, approved=approved, who=somebody())
         return f"Deployment {running} was {said.reason}"

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Sequence
 from importlib import import_module
 from typing import Any, NoReturn
 
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.output import put_out
 from quorumshift.domain.text import one_line
-from quorumshift.report.wrapping import fitted
+from quorumshift.report.wrapping import wrap_for_terminal
 
 REHEARSE = "rehearse"
 JOBS = {
@@ -128,7 +128,10 @@ class Parser(argparse.ArgumentParser):
     """Reports a usage error in one line, and exits with 2."""
 
     def error(self, message: str) -> NoReturn:
-        self.exit(ExitCode.USAGE, fitted(one_line(f"{self.prog}: {message}"), sys.stderr) + "\n")
+        self.exit(
+            ExitCode.USAGE,
+            wrap_for_terminal(one_line(f"{self.prog}: {message}"), sys.stderr) + "\n",
+        )
 
     def _parse_optional(self, arg_string: str) -> Any:
         """Do not take a deployment's id for an option."""
@@ -195,16 +198,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return ExitCode.DEPLOYED
     if command not in COMMANDS and command not in ("-h", "--help"):
         line = one_line(f"quorumshift: {_no_command(command)}")
-        print(fitted(line, sys.stderr), file=sys.stderr, flush=True)
+        print(wrap_for_terminal(line, sys.stderr), file=sys.stderr, flush=True)
         return ExitCode.USAGE
     if command == REHEARSE and _adds(REHEARSE) is None:
         from quorumshift.cli.installation import why_no_rehearsals
 
-        return say(REHEARSE, why_no_rehearsals(), ExitCode.USAGE)
+        return report_exit(REHEARSE, why_no_rehearsals(), ExitCode.USAGE)
     top = parser(command)
     options, unknown = top.parse_known_args(given)
     if unknown:
-        return say(command, _no_option(command, unknown[0], _options(top, command)), ExitCode.USAGE)
+        return report_exit(
+            command, _no_option(command, unknown[0], _options(top, command)), ExitCode.USAGE
+        )
     return int(options.run(options))
 
 

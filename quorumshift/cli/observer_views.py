@@ -13,15 +13,15 @@ from quorumshift.cli.backups import snapshot_status
 from quorumshift.cli.guard_fleet import as_the_guard_sees, gap_of_table
 from quorumshift.cli.guard_views import GuardViews
 from quorumshift.cli.service import tell
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.observing import HOW_TO_GUARD, NOT_GUARDED, REFUSAL
-from quorumshift.guard.decisions.tallies import advice_for, condition_text, sample_of
+from quorumshift.domain.observe_only_text import HOW_TO_GUARD, NOT_GUARDED, REFUSAL
+from quorumshift.domain.serialization import to_json
+from quorumshift.guard.decisions.observe_only_summary import advice_for, condition_text, sample_of
 from quorumshift.guard.model.journals import Journal
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
-    from quorumshift.domain.recovery.gaps import Gap
+    from quorumshift.domain.recovery.gaps import ProtectionGap
     from quorumshift.ports.deployments import Hold
     from quorumshift.report.nodes import NodeRow
 
@@ -44,7 +44,7 @@ class ObserverViews(GuardViews):
             return ""
         return f"nothing was changed: {REFUSAL}"
 
-    def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
+    def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
         observation, limits = as_the_guard_sees(self.service, seen, self._reader.services())
         sample = sample_of(observation, limits)
         gap = gap_of_table(self._deployments)  # the other gaps are about locks

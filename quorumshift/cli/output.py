@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import TextIO
 
 from quorumshift.domain.text import coloured
-from quorumshift.report.wrapping import fitted
+from quorumshift.report.wrapping import wrap_for_terminal
 
 
 def encode_everything() -> None:
@@ -24,7 +24,7 @@ def encode_everything() -> None:
 
 def put_text(text: str) -> None:
     """Print a result for people, whose sentences may be folded."""
-    put_out(fitted(text, sys.stdout))
+    put_out(wrap_for_terminal(text, sys.stdout))
 
 
 def put_out(text: str, colours: Mapping[str, str] | None = None) -> None:

@@ -376,7 +376,9 @@ def checked(request: dict[str, Any], usual: Deployment) -> Request:
     )
 
 
-def fitted(service: Service, request: dict[str, Any]) -> tuple[dict[str, Any], str]:
+def adapt_request_to_stacks(
+    service: Service, request: dict[str, Any]
+) -> tuple[dict[str, Any], str]:
     """Return what to send, and why the stacks cannot take it; empty: they can.
 
     If their release cannot be found out, they decide themselves: the first state of an execution

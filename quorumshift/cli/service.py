@@ -14,7 +14,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, add_debug, broke, say
+from quorumshift.cli.errors import ExitCode, add_debug, broke, report_exit
 from quorumshift.cli.output import put_out, put_text
 from quorumshift.cli.signals import heed
 from quorumshift.domain.errors import (
@@ -25,7 +25,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.domain.text import and_list, as_json
 from quorumshift.names import Names
-from quorumshift.report.wrapping import fitted
+from quorumshift.report.wrapping import wrap_for_terminal
 from quorumshift.wiring import Wiring
 
 if TYPE_CHECKING:
@@ -314,7 +314,7 @@ class Service(Wiring):
     ) -> DeploymentStopper:
         """Build the stopper for the operator ``who``, by default this machine's user. ``tell``
         shows progress."""
-        from quorumshift.domain.deployment.marks import StopRequest
+        from quorumshift.domain.deployment.metadata import StopRequest
         from quorumshift.domain.request.request import first_line
 
         request = StopRequest(first_line(who) or somebody(), first_line(why))
@@ -396,7 +396,7 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
 
     def act_unless_refused(service: Service) -> int:
         why = service.settings.observe_only and service.views.why_refused(command)
-        return say(command, why, ExitCode.REFUSED) if why else act(service)
+        return report_exit(command, why, ExitCode.REFUSED) if why else act(service)
 
     heed()
     if options.debug:
@@ -410,20 +410,20 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
         with readable_errors(service.names):
             return act_unless_refused(service)
     except (InvalidConfiguration, InvalidRequest) as error:
-        return say(command, error, ExitCode.USAGE)
+        return report_exit(command, error, ExitCode.USAGE)
     except QuorumshiftError as error:
         if no_guard and _is_missing(error):
             return ExitCode.BROKEN
-        return say(command, error, ExitCode.BROKEN)
+        return report_exit(command, error, ExitCode.BROKEN)
     except KeyboardInterrupt:
-        return say(command, "interrupted", ExitCode.INTERRUPTED)
+        return report_exit(command, "interrupted", ExitCode.INTERRUPTED)
     except Exception as error:  # noqa: BLE001 # one line for whatever we did not think of
         return broke(command, error)
 
 
 def tell(text: str) -> None:
     """Print progress on standard error, in one write, so that no other thread gets between."""
-    print(fitted(f"{text}\n", sys.stderr), end="", file=sys.stderr, flush=True)
+    print(wrap_for_terminal(f"{text}\n", sys.stderr), end="", file=sys.stderr, flush=True)
 
 
 def put(form: str, document: Any, as_text: Callable[[], str]) -> None:

@@ -12,17 +12,17 @@ from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.cluster.degraded import is_degraded, suggest_override
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.request import PREVIOUS, Request
+from quorumshift.domain.serialization import to_json
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.logged_action import LoggedAction
-    from quorumshift.domain.recovery.gaps import Gap
-    from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+    from quorumshift.domain.recovery.gaps import ProtectionGap
+    from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
     from quorumshift.domain.request.preview import Preview
     from quorumshift.ports.deployments import Hold
     from quorumshift.report.forecast import Change, PlanPreview
@@ -97,7 +97,7 @@ class Views:
         """Address → name, for the nodes whose name stays their own."""
         return {}
 
-    def health(self, seen: ClusterObservation, gaps: Sequence[Gap]) -> dict[str, Any]:
+    def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
         """The key ``gaps`` of ``status``, and ``next`` if the engine knows better what to do."""
         return {"gaps": to_json(gaps)}
 
@@ -108,7 +108,7 @@ class Views:
         dialect, policy = self.service.dialect, self.service.policy
         return recommend_repair(seen, dialect, policy) or recommend_hotfix(seen, policy)
 
-    def check_traffic(self, seen: ClusterObservation) -> tuple[Gap | None, str]:
+    def check_traffic(self, seen: ClusterObservation) -> tuple[ProtectionGap | None, str]:
         """Return the routing problem between deployments, if any, or why it couldn't be checked."""
         from quorumshift.adapters.aws.account import readable_errors
 

@@ -11,13 +11,13 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from quorumshift.cli.errors import ExitCode, code_of
-from quorumshift.domain.data import table
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.domain.request.request import PREVIOUS
-from quorumshift.report.reading import Document
+from quorumshift.domain.serialization import get_mapping
+from quorumshift.report.execution_data import Document
 
 PAUSE_SECONDS = 3.0
 MOST_EXECUTIONS = 50
@@ -170,7 +170,9 @@ def _failure(record: Document) -> Outcome | None:
         return Outcome(ExitCode.ROLLED_BACK, record)
     if ending in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
         return None
-    gave_way = ending is ExecutionResult.REFUSED or table(record, "nodeByNode").get("superseded")
+    gave_way = ending is ExecutionResult.REFUSED or get_mapping(record, "nodeByNode").get(
+        "superseded"
+    )
     if gave_way and record["execution"].startswith(f"{DUE}-"):
         return None  # the guard's own replacement says nothing about the tool's version
     return Outcome(code_of(ending), record)
@@ -189,20 +191,20 @@ def _result_of_overtaken(record: Document, given_up: str) -> Outcome:
 
 def _has_restored(record: Document) -> bool:
     """Whether this execution has brought the good version back after an unfinished deployment."""
-    restores = table(record, "nodeByNode").get("restores")
+    restores = get_mapping(record, "nodeByNode").get("restores")
     return bool(restores and record["ending"] == ExecutionResult.DEPLOYED)
 
 
 def _may_have_superseded_itself(record: Document) -> bool:
     """Whether a guard up to 0.5.0 ended this execution as superseded. After a hold, it does that
     when the same tool run reaches its second service."""
-    is_old_guard = not table(record, "nodeByNode").get("adoptsLeftovers")
+    is_old_guard = not get_mapping(record, "nodeByNode").get("adoptsLeftovers")
     return is_old_guard and record.get("error") == REPLACED
 
 
 def _is_rollback(record: Document) -> bool:
     """Whether this execution was asked to go back to an earlier version."""
-    request = table(record, "request")
+    request = get_mapping(record, "request")
     return bool(request.get("asServed")) or request.get("taskDefinition") == PREVIOUS
 
 

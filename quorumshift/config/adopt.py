@@ -24,7 +24,7 @@ from quorumshift.config.service import INCLUDED_DISK_GIB
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _NEEDS = {
     "vpc_ranges": ("vpc",),
@@ -226,14 +226,14 @@ class Adopt:
         return tuple(one for one in (*all_three, *self.other_security_groups) if one)
 
 
-def check(configuration: Configuration, origin: Origin) -> None:
+def check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of this table that is broken. The engine
     has called one of the next two functions before."""
     if configuration.adopt.service:
         _check_tasks(configuration, origin)
 
 
-def check_with_balancer(configuration: Configuration, origin: Origin) -> None:
+def check_with_balancer(configuration: Configuration, origin: ConfigSource) -> None:
     """Check the adopted network and load balancer."""
     adopt = configuration.adopt
     _check_needs(adopt, origin, _NEEDS_BY_RULE if configuration.created_for_ecs else _NEEDS)
@@ -243,7 +243,7 @@ def check_with_balancer(configuration: Configuration, origin: Origin) -> None:
     _check_traffic(configuration, origin)
 
 
-def check_without_balancer(configuration: Configuration, origin: Origin) -> None:
+def check_without_balancer(configuration: Configuration, origin: ConfigSource) -> None:
     """Check the adopted network, in which users connect to the tasks."""
     adopt = configuration.adopt
     _check_needs(adopt, origin, _NEEDS_WITHOUT_TRAFFIC)
@@ -254,7 +254,7 @@ def check_without_balancer(configuration: Configuration, origin: Origin) -> None
         _check_subnets(configuration, origin)
 
 
-def _check_needs(adopt: Adopt, origin: Origin, needs: Mapping[str, tuple[str, ...]]) -> None:
+def _check_needs(adopt: Adopt, origin: ConfigSource, needs: Mapping[str, tuple[str, ...]]) -> None:
     for name, needed in needs.items():
         missing = [f"adopt.{each}" for each in needed if not getattr(adopt, each)]
         if getattr(adopt, name) and missing:
@@ -266,7 +266,7 @@ def _check_needs(adopt: Adopt, origin: Origin, needs: Mapping[str, tuple[str, ..
             )
 
 
-def _check_internal(configuration: Configuration, origin: Origin) -> None:
+def _check_internal(configuration: Configuration, origin: ConfigSource) -> None:
     adopt = configuration.adopt
     if not configuration.load_balancer.internal:
         if adopt.vpc_ranges:
@@ -293,7 +293,7 @@ def _check_internal(configuration: Configuration, origin: Origin) -> None:
             )
 
 
-def _check_subnets(configuration: Configuration, origin: Origin) -> None:
+def _check_subnets(configuration: Configuration, origin: ConfigSource) -> None:
     adopt = configuration.adopt
     wanted = [("private_subnets", "the tasks and Lambda functions")]
     public = configuration.creates_load_balancer and not configuration.load_balancer.internal
@@ -320,7 +320,7 @@ def _check_subnets(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_traffic(configuration: Configuration, origin: Origin) -> None:
+def _check_traffic(configuration: Configuration, origin: ConfigSource) -> None:
     adopt = configuration.adopt
     for name in ("production_listener", "test_listener"):
         listener = getattr(adopt, name)
@@ -335,7 +335,7 @@ def _check_traffic(configuration: Configuration, origin: Origin) -> None:
             origin.refuse(f"adopt.{one}", f"must differ from adopt.{other}")
 
 
-def _check_tasks(configuration: Configuration, origin: Origin) -> None:
+def _check_tasks(configuration: Configuration, origin: ConfigSource) -> None:
     """Refuse the keys that only shape a service that the stacks create."""
     if configuration.scaling.enabled:
         origin.refuse(

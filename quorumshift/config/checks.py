@@ -11,7 +11,7 @@ from quorumshift.config.keys import COMMAND, OPTIONAL_PATH, SAFE, key, keyword
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _MOST_CHECKS = 5
 MOST_CHARACTERS = 1300
@@ -115,7 +115,7 @@ def length_of(own: OwnCheck) -> int:
     return len(json.dumps([text, dict(own.metrics), *own.command]))
 
 
-def check(configuration: Configuration, origin: Origin) -> None:
+def check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
     checks = configuration.checks
     names = [own.name for own in checks]
@@ -150,7 +150,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("checks", f"{problem}, to fit in a Lambda function's environment variables")
 
 
-def _check_command(step: OwnCheck, where: str, origin: Origin) -> None:
+def _check_command(step: OwnCheck, where: str, origin: ConfigSource) -> None:
     if not step.is_pre_deploy:
         origin.refuse(where, f'requires when = "{PRE_DEPLOY}"')
     if len(step.command[0].split()) != 1:
@@ -161,7 +161,7 @@ def _check_command(step: OwnCheck, where: str, origin: Origin) -> None:
         )
 
 
-def _check_timeouts(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
+def _check_timeouts(checks: tuple[OwnCheck, ...], origin: ConfigSource) -> None:
     for when, has_command, kind, limit in (
         ("", False, "checks", _MOST_SECONDS),
         (PRE_DEPLOY, False, "pre-deploy functions", _MOST_PRE_DEPLOY_SECONDS),
@@ -183,7 +183,7 @@ def _check_timeouts(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
             )
 
 
-def _check_metrics(own: OwnCheck, where: str, origin: Origin) -> None:
+def _check_metrics(own: OwnCheck, where: str, origin: ConfigSource) -> None:
     # Not at the top: every function imports this module.
     from quorumshift.domain.deployment.analysis import Condition, parse_metric
 

@@ -14,7 +14,7 @@ from quorumshift.domain.errors import InvalidConfiguration
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.keys import OwnKeys
+    from quorumshift.config.keys import ConfigExtension
     from quorumshift.domain.cluster.policy import Capabilities
 
 SERVERS = {
@@ -46,7 +46,7 @@ class KindRules(Protocol):
     """The part of ``servers.base.ServerKind`` on which a configuration depends."""
 
     name: str
-    own_keys: OwnKeys
+    own_keys: ConfigExtension
     full_capabilities: Capabilities
     counts_votes: bool
 
@@ -62,7 +62,7 @@ def kind_rules(name: str) -> KindRules:
     return kind_package(name).KIND
 
 
-def engine_keys(name: str) -> OwnKeys:
+def engine_keys(name: str) -> ConfigExtension:
     """Return the keys and rules of the engine of that name. Raises ``InvalidConfiguration``."""
     return engine_package(name).ENGINE.own_keys
 

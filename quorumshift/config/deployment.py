@@ -30,7 +30,7 @@ from quorumshift.domain.request.freeze import clean_freeze, parse_freeze
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 
 _MAX_BUILD_ARGS_BYTES = 4096
@@ -430,7 +430,7 @@ class GitHub:
         return f"repo:{self.repository}:environment:{environment}"
 
 
-def check(configuration: Configuration, origin: Origin) -> None:
+def check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
     _check_zones(configuration, origin)
     _check_alarms(configuration, origin)
@@ -438,7 +438,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_build_args(configuration, origin)
 
 
-def _check_build_args(configuration: Configuration, origin: Origin) -> None:
+def _check_build_args(configuration: Configuration, origin: ConfigSource) -> None:
     args = configuration.build.args
     for name, value in args.items():
         if looks_secret(name, value) and name not in configuration.service.not_secret:
@@ -457,7 +457,7 @@ def _check_build_args(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_zones(configuration: Configuration, origin: Origin) -> None:
+def _check_zones(configuration: Configuration, origin: ConfigSource) -> None:
     deployment = configuration.deployment
     zones = {"schedule.time_zone": configuration.schedule.time_zone}
     # Earlier releases took this machine's own zone, which does no harm without a freeze.
@@ -470,7 +470,7 @@ def _check_zones(configuration: Configuration, origin: Origin) -> None:
             )
 
 
-def _check_alarms(configuration: Configuration, origin: Origin) -> None:
+def _check_alarms(configuration: Configuration, origin: ConfigSource) -> None:
     own, period = configuration.alarms.own, configuration.alarms.period_seconds
     for alarm in own:
         if found := re.fullmatch(r"arn:aws[a-z-]*:cloudwatch:[a-z0-9-]+:\d{12}:alarm:(.+)", alarm):
@@ -479,7 +479,7 @@ def _check_alarms(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("alarms.period_seconds", f"must be a multiple of 60, not {period}")
 
 
-def _check_deadline(configuration: Configuration, origin: Origin) -> None:
+def _check_deadline(configuration: Configuration, origin: ConfigSource) -> None:
     deployment = configuration.deployment
     wait, deadline = deployment.minutes_after_traffic, deployment.deadline_minutes
     moves = minutes_in_all(deployment.config)

@@ -9,7 +9,7 @@ from typing import Any
 
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.keys import CHECKED, FIXED, Effect, keys_of
-from quorumshift.config.schema import SELECTORS, Origin, read_tables, rooms, sections
+from quorumshift.config.schema import SELECTORS, ConfigSource, read_tables, rooms, sections
 from quorumshift.config.template_json import encode_for_template
 
 
@@ -64,6 +64,6 @@ def select_checked_keys(stored: str) -> str:
 def read_checked_keys(stored: str) -> Configuration:
     """Read a stored configuration's checked and fixed keys. All other keys get their defaults."""
     tables = json.loads(select_checked_keys(stored))
-    origin = Origin("the stack's configuration", may_be_newer=True)
+    origin = ConfigSource("the stack's configuration", may_be_newer=True)
     configuration: Configuration = read_tables(Configuration, tables, origin)
     return configuration

@@ -3,7 +3,7 @@
 A table is a dataclass, and a key is a field that :func:`keyword` makes. The field has the key's
 default, the rule for its value and the :class:`Effect` of an edit; the docstring below it becomes
 docs/reference/configuration.md. A rule for several keys is in the function ``check`` of the
-table's module. A server kind or an engine adds its keys and rules with :class:`OwnKeys`.
+table's module. A server kind or an engine adds its keys and rules with :class:`ConfigExtension`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.raft import Raft
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 # Of each choice, the first word is the default.
 LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
@@ -122,7 +122,7 @@ class Layout(NamedTuple):
     share that listener, so these names identify the service's rules."""
 
 
-class OwnKeys(NamedTuple):
+class ConfigExtension(NamedTuple):
     """What a server kind or an engine adds to the configuration. Keys are ``table.key``."""
 
     table: type[Any] | None = None
@@ -132,15 +132,15 @@ class OwnKeys(NamedTuple):
     """Key of a shared table → why it is refused with a kind or engine that does not list it."""
     defaults: Mapping[str, Any] = MappingProxyType({})
     """Key of a shared table → its value if the file does not have it."""
-    check: Callable[[Configuration, Origin], None] = lambda *_: None
+    check: Callable[[Configuration, ConfigSource], None] = lambda *_: None
     """Checks its rules for several keys together."""
-    check_readable: Callable[[Raft, Origin], None] = lambda *_: None
+    check_readable: Callable[[Raft, ConfigSource], None] = lambda *_: None
     """Checks the rules without which the nodes cannot even be queried."""
     plain_variables: tuple[str, ...] = ()
     """The server's environment variables that are named like secrets, and are none."""
     layout: Callable[[Configuration], Layout] = lambda _: Layout()
     """Returns what follows from an engine."""
-    upgrade: Callable[[dict[str, Any], Origin], Iterable[str]] = lambda *_: ()
+    upgrade: Callable[[dict[str, Any], ConfigSource], Iterable[str]] = lambda *_: ()
     """Adapts the tables of a file without a format to an engine's rules, and yields warnings."""
     drafted: tuple[str, ...] = ()
     """Lines of ``[raft]`` without which no draft loads. ``NAME`` stands for ``service.name``."""

@@ -10,7 +10,7 @@ from quorumshift.config.keys import CHECKED, FIXED, PORT, SAFE, clean_host, key,
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _GRPC_METHOD = re.compile(r"/[\w.]+/\w+")
 REDIRECTING_PORT = 80
@@ -96,7 +96,7 @@ class LoadBalancer:
         return "http" if self.plain_http else "https"
 
 
-def check(configuration: Configuration, origin: Origin) -> None:
+def check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of this table that is broken."""
     balancer = configuration.load_balancer
     if balancer.test_listener_port == balancer.listener_port:
@@ -130,7 +130,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
             )
 
 
-def _check_paths(configuration: Configuration, origin: Origin) -> None:
+def _check_paths(configuration: Configuration, origin: ConfigSource) -> None:
     service = configuration.service
     if not configuration.trial_path and not service.websocket_path:
         origin.refuse(
@@ -147,7 +147,7 @@ def _check_paths(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("service.health_path", "must be at most 1,024 characters long")
 
 
-def _check_grpc(configuration: Configuration, origin: Origin) -> None:
+def _check_grpc(configuration: Configuration, origin: ConfigSource) -> None:
     """Check the limits in the Elastic Load Balancing User Guide, "Considerations for the gRPC
     protocol version"."""
     balancer, service = configuration.load_balancer, configuration.service
@@ -177,7 +177,7 @@ def _check_grpc(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_protocol(configuration: Configuration, origin: Origin) -> None:
+def _check_protocol(configuration: Configuration, origin: ConfigSource) -> None:
     balancer = configuration.load_balancer
     where = "load_balancer.certificate"
     if balancer.certificate and balancer.plain_http:

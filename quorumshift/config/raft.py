@@ -38,7 +38,7 @@ from quorumshift.files import BadFile, NoSuchFile, read_certificates
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _SHARED_PORTS = {("raft.port", "service.port"), ("raft.bootstrap_port", "raft.recovery_port")}
 """The pairs of keys that may name the same port."""
@@ -264,7 +264,7 @@ class Database:
         return self.reader_secret or self.secret
 
 
-def check(configuration: Configuration, origin: Origin) -> None:
+def check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
     _check_membership(configuration, origin)
     _check_policy(configuration, origin)
@@ -273,7 +273,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_snapshots(configuration, origin)
 
 
-def _check_membership(configuration: Configuration, origin: Origin) -> None:
+def _check_membership(configuration: Configuration, origin: ConfigSource) -> None:
     kind = choices.kind_rules(configuration.raft.dialect)
     static = configuration.membership == STATIC and not configuration.layout.has_load_balancer
     if not (kind.counts_votes or static):
@@ -286,7 +286,7 @@ def _check_membership(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_snapshots(configuration: Configuration, origin: Origin) -> None:
+def _check_snapshots(configuration: Configuration, origin: ConfigSource) -> None:
     raft = configuration.raft
     if not raft.snapshot_daily or raft.snapshot_days:
         return
@@ -296,7 +296,7 @@ def _check_snapshots(configuration: Configuration, origin: Origin) -> None:
     origin.refuse("raft.snapshot_daily", why)
 
 
-def _check_policy(configuration: Configuration, origin: Origin) -> None:
+def _check_policy(configuration: Configuration, origin: ConfigSource) -> None:
     count, raft = configuration.service.desired_count, configuration.raft
     counted = choices.kind_rules(raft.dialect).counts_votes
     if counted and raft.minimum_voters > count:
@@ -319,7 +319,7 @@ def _check_policy(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_connections(configuration: Configuration, origin: Origin) -> None:
+def _check_connections(configuration: Configuration, origin: ConfigSource) -> None:
     service, raft = configuration.service, configuration.raft
     taken = {service.health[0]: "service.health_port", service.port: "service.port"}
     for name in ("port", "peer_port", "recovery_port", "bootstrap_port"):
@@ -336,7 +336,7 @@ def _check_connections(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("raft.tls_name", f'has no effect unless raft.tls = "{VERIFY_FULL}"')
 
 
-def _check_database(configuration: Configuration, origin: Origin) -> None:
+def _check_database(configuration: Configuration, origin: ConfigSource) -> None:
     """Check what holds with every server kind: any container may get variables from a database."""
     database = configuration.database
     if database.environment and not database.secret:

@@ -18,11 +18,11 @@ from typing import Any
 
 from quorumshift.config import adopt, checks, deployment, raft, service
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.keys import X86_64, OwnKeys, keys_of, rule_of
+from quorumshift.config.keys import X86_64, ConfigExtension, keys_of, rule_of
 from quorumshift.config.raft import Raft
 from quorumshift.config.schema import (
     SELECTORS,
-    Origin,
+    ConfigSource,
     read_section,
     read_tables,
     rooms,
@@ -70,7 +70,7 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
     """
     path = Path(path)
     text, tables = _parse(path)
-    origin = Origin(str(path), text, frozenset(overrides or ()), KEY in tables)
+    origin = ConfigSource(str(path), text, frozenset(overrides or ()), KEY in tables)
     override(tables, overrides or {})
     if _take_format(tables, origin) is None:
         _upgrade(tables, origin)
@@ -84,7 +84,7 @@ def load_for_comparison(path: Path) -> Configuration:
     """Read a file without checking the rules between its keys, some of which need libraries that
     a GitHub runner lacks. Raises ``InvalidConfiguration``."""
     text, tables = _parse(path)
-    origin = Origin(str(path), text, frozenset(), KEY in tables)
+    origin = ConfigSource(str(path), text, frozenset(), KEY in tables)
     if _take_format(tables, origin) is None:
         _upgrade(tables, origin)
     _add_defaults(tables)
@@ -96,7 +96,7 @@ def load_raft(path: Path) -> Raft:
     """Read only ``[raft]``, to query nodes: it need not suffice for a deployment. Raises like
     :func:`load`."""
     text, tables = _parse(path)
-    origin = Origin(str(path), text)
+    origin = ConfigSource(str(path), text)
     _take_format(tables, origin)
     _add_defaults(tables)
     found: Raft = read_section(Raft, "raft", tables, origin)
@@ -114,7 +114,7 @@ def checked(configuration: Configuration) -> Configuration:
         # Identity, because an equal value may have been given.
         if getattr(values, name) is keys_of(values)[name].default:
             del tables[table][name]
-    return _read(tables, Origin("configuration"))
+    return _read(tables, ConfigSource("configuration"))
 
 
 def as_stored(configuration: Configuration) -> str:
@@ -146,7 +146,7 @@ def as_stored(configuration: Configuration) -> str:
 def from_stored(text: str, stack: str) -> Configuration:
     """Read what :func:`as_stored` wrote, without the keys that only a later release knows. Raises
     ``InvalidConfiguration``."""
-    tables, origin = json.loads(text), Origin(f"the stack {stack}", may_be_newer=True)
+    tables, origin = json.loads(text), ConfigSource(f"the stack {stack}", may_be_newer=True)
     _take_format(tables, origin)
     return _read(tables, origin)
 
@@ -177,7 +177,7 @@ def _tables(configuration: Configuration) -> dict[str, Any]:
     return tables
 
 
-def _read(tables: dict[str, Any], origin: Origin) -> Configuration:
+def _read(tables: dict[str, Any], origin: ConfigSource) -> Configuration:
     _add_defaults(tables)
     found = read_tables(Configuration, tables, origin)
     _check(found, origin)
@@ -243,11 +243,11 @@ def _add_defaults(tables: dict[str, Any]) -> None:
 
 
 def _own_defaults(tables: dict[str, Any]) -> dict[str, Any]:
-    chosen = (rooms(table).get(_chosen(tables, table), OwnKeys()) for table in SELECTORS)
+    chosen = (rooms(table).get(_chosen(tables, table), ConfigExtension()) for table in SELECTORS)
     return {dotted: value for own in chosen for dotted, value in own.defaults.items()}
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule that is broken."""
     kind, engine = (_selected(table, configuration, origin) for table in SELECTORS)
     for dotted, declared, value in _keys(configuration):
@@ -263,7 +263,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         _check_function_variables(configuration, origin)
 
 
-def _selected(table: str, configuration: Configuration, origin: Origin) -> OwnKeys:
+def _selected(table: str, configuration: Configuration, origin: ConfigSource) -> ConfigExtension:
     """Return the keys of the selected server kind or engine, and refuse those of the others."""
     known, selector = rooms(table), SELECTORS[table]
     own = known[getattr(getattr(configuration, table), selector)]
@@ -294,7 +294,7 @@ def _keys(configuration: Configuration) -> Iterator[tuple[str, Field[Any], Any]]
                 yield from ((dotted, declared, one) for one in items)
 
 
-def _check_function_variables(configuration: Configuration, origin: Origin) -> None:
+def _check_function_variables(configuration: Configuration, origin: ConfigSource) -> None:
     """Check that the settings fit into Lambda. The ARNs are known only in the account, and count
     with their shortest length, so nothing is refused that would fit."""
     names, account = configuration.names, "us-east-1:123456789012"
@@ -327,7 +327,7 @@ def _check_function_variables(configuration: Configuration, origin: Origin) -> N
         )
 
 
-def _take_format(tables: dict[str, Any], origin: Origin) -> int | None:
+def _take_format(tables: dict[str, Any], origin: ConfigSource) -> int | None:
     """Remove the key from ``tables``, and return its value. ``None``: the file has none.
 
     Raises ``InvalidConfiguration`` for a newer format, before any of its keys can be called
@@ -345,10 +345,10 @@ def _take_format(tables: dict[str, Any], origin: Origin) -> int | None:
     return found
 
 
-def _upgrade(tables: dict[str, Any], origin: Origin) -> None:
+def _upgrade(tables: dict[str, Any], origin: ConfigSource) -> None:
     """Change the tables of a file without a format so that today's rules take what format 1
     allowed. Warns of each change."""
-    engine = rooms("deployment").get(_chosen(tables, "deployment"), OwnKeys())
+    engine = rooms("deployment").get(_chosen(tables, "deployment"), ConfigExtension())
     for warning in engine.upgrade(tables, origin):
         _warn(warning)
     for table, key, old, new, why in _RAISED_MINIMUMS:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from quorumshift.config.checks import OwnCheck
 from quorumshift.config.settings import Settings
-from quorumshift.domain.data import to_json
 from quorumshift.domain.request.safeguards import Safeguards
+from quorumshift.domain.serialization import to_json
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from typing import Any, NoReturn
 
 from quorumshift.config import choices
-from quorumshift.config.keys import KeyRule, OwnKeys, keys_of, rule_of
+from quorumshift.config.keys import ConfigExtension, KeyRule, keys_of, rule_of
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.text import one_line
 from quorumshift.files import MOST_LEVELS, plain_spaces
@@ -40,7 +40,7 @@ _KEY = re.compile(rf"\s*+({_PART}(?:\s*+\.\s*+{_PART})*+)\s*+=")
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class ConfigSource:
     """Where the values came from, so that an error can name the place."""
 
     path: str
@@ -107,14 +107,14 @@ def _plain(dotted: str) -> str:
     return ".".join(part.strip().strip("\"'") for part in dotted.split("."))
 
 
-def rooms(table: str) -> dict[str, OwnKeys]:
+def rooms(table: str) -> dict[str, ConfigExtension]:
     """Return name → keys of each server kind (``raft``) or each engine (``deployment``)."""
     if table == "raft":
         return {name: choices.kind_rules(name).own_keys for name in choices.SERVERS}
     return {name: choices.engine_keys(name) for name in choices.ENGINES}
 
 
-def read_tables(kind: Any, tables: Mapping[str, Any], origin: Origin) -> Any:
+def read_tables(kind: Any, tables: Mapping[str, Any], origin: ConfigSource) -> Any:
     """Build ``kind``, a dataclass with one dataclass for each table, or a tuple of them."""
     known = sections(kind)
     for name in tables:
@@ -128,7 +128,7 @@ def read_tables(kind: Any, tables: Mapping[str, Any], origin: Origin) -> Any:
     )
 
 
-def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin) -> Any:
+def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: ConfigSource) -> Any:
     """Build ``kind`` from the table of this name."""
     if typing.get_origin(kind) is not tuple:
         return _read_table(kind, name, tables.get(name, {}), origin)
@@ -162,7 +162,7 @@ def key_types(table: type[Any]) -> Mapping[str, Any]:
     }
 
 
-def _read_table(kind: Any, table: str, values: Any, origin: Origin) -> Any:
+def _read_table(kind: Any, table: str, values: Any, origin: ConfigSource) -> Any:
     if not isinstance(values, dict):
         origin.refuse(table, f"must be a table ([{table}]), not {_shown(values)}")
     hints, keys, read = key_types(kind), keys_of(kind), {}
@@ -193,7 +193,7 @@ def _read_table(kind: Any, table: str, values: Any, origin: Origin) -> Any:
     return kind(**read)
 
 
-def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> Any:
+def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: ConfigSource) -> Any:
     if typing.get_origin(kind) is tuple:
         return _read_list(rule, value, dotted, origin)
     if typing.get_origin(kind) is not None:
@@ -218,7 +218,7 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
     return value
 
 
-def _read_list(rule: KeyRule, value: Any, dotted: str, origin: Origin) -> tuple[str, ...]:
+def _read_list(rule: KeyRule, value: Any, dotted: str, origin: ConfigSource) -> tuple[str, ...]:
     """Read a list of strings. The rule applies to each of them."""
     wanted = f"Each item must be {rule.allowed or rule.pattern}"
     if rule.dates:
@@ -237,12 +237,12 @@ def _read_list(rule: KeyRule, value: Any, dotted: str, origin: Origin) -> tuple[
     return tuple(items if rule.repeats else dict.fromkeys(items))
 
 
-def _check_length(items: list[Any], dotted: str, origin: Origin) -> None:
+def _check_length(items: list[Any], dotted: str, origin: ConfigSource) -> None:
     if len(items) > MOST_ITEMS:
         origin.refuse(dotted, f"can have at most {MOST_ITEMS:,} items, but has {len(items):,}")
 
 
-def _text(rule: KeyRule, text: str, dotted: str, origin: Origin) -> str:
+def _text(rule: KeyRule, text: str, dotted: str, origin: ConfigSource) -> str:
     """Return the canonical form. The length is checked first, so that no pattern takes long."""
     if len(text) > MOST_CHARACTERS and not rule.verbatim:
         origin.refuse(
@@ -269,7 +269,7 @@ def spelled_as(words: Iterable[str], text: str) -> str:
     return next((word for word in words if word.lower() == text.lower()), text)
 
 
-def _read_mapping(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> Any:
+def _read_mapping(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: ConfigSource) -> Any:
     if not isinstance(value, dict):
         origin.refuse(dotted, f"must be a table of names and values, not {_shown(value)}")
     for name in value:

@@ -30,7 +30,7 @@ from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 INCLUDED_DISK_GIB = 20
 """What Fargate gives a task that asks for nothing."""
@@ -426,7 +426,7 @@ def looks_secret(name: str, value: str) -> bool:
     return not any(name in kind.own_keys.plain_variables for kind in kinds)
 
 
-def check(configuration: Configuration, origin: Origin) -> None:
+def check(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
     _check_count(configuration, origin)
     _check_size(configuration, origin)
@@ -440,7 +440,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     check_tags(configuration, origin)
 
 
-def _check_count(configuration: Configuration, origin: Origin) -> None:
+def _check_count(configuration: Configuration, origin: ConfigSource) -> None:
     count = configuration.service.desired_count
     where = "service.desired_count"
     if not choices.kind_rules(configuration.raft.dialect).counts_votes:
@@ -468,7 +468,7 @@ def _check_count(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_size(configuration: Configuration, origin: Origin) -> None:
+def _check_size(configuration: Configuration, origin: ConfigSource) -> None:
     service = configuration.service
     if service.cpu not in _FARGATE_MEMORY:
         sizes = ", ".join(str(size) for size in _FARGATE_MEMORY)
@@ -495,7 +495,7 @@ def _check_size(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_scaling(configuration: Configuration, origin: Origin) -> None:
+def _check_scaling(configuration: Configuration, origin: ConfigSource) -> None:
     scaling, count = configuration.scaling, configuration.service.desired_count
     if scaling.enabled and not scaling.minimum <= count <= scaling.maximum:
         origin.refuse(
@@ -505,7 +505,7 @@ def _check_scaling(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_commands(configuration: Configuration, origin: Origin) -> None:
+def _check_commands(configuration: Configuration, origin: ConfigSource) -> None:
     health = configuration.service.health_command
     for name, command in (
         ("service.health_command", health),
@@ -521,7 +521,7 @@ def _check_commands(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_variables(configuration: Configuration, origin: Origin) -> None:
+def _check_variables(configuration: Configuration, origin: ConfigSource) -> None:
     """Check that every variable has one source, and that no secret is a plain variable."""
     service, provided = configuration.service, configuration.provided_variables
     sources: dict[str, str] = {}
@@ -556,7 +556,7 @@ def _check_variables(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_task_definition(configuration: Configuration, origin: Origin) -> None:
+def _check_task_definition(configuration: Configuration, origin: ConfigSource) -> None:
     if configuration.adopt.service:
         return
     service = configuration.service
@@ -575,7 +575,7 @@ def _check_task_definition(configuration: Configuration, origin: Origin) -> None
         )
 
 
-def _check_generated_secrets(configuration: Configuration, origin: Origin) -> None:
+def _check_generated_secrets(configuration: Configuration, origin: ConfigSource) -> None:
     if configuration.adopt.service:
         return
     service = configuration.service
@@ -601,7 +601,7 @@ def _check_generated_secrets(configuration: Configuration, origin: Origin) -> No
             )
 
 
-def _check_names(configuration: Configuration, origin: Origin) -> None:
+def _check_names(configuration: Configuration, origin: ConfigSource) -> None:
     if configuration.creates_load_balancer and configuration.names.balancer.startswith("internal-"):
         origin.refuse(
             "service.name",
@@ -623,7 +623,7 @@ def _check_names(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_vpc_range(configuration: Configuration, origin: Origin) -> None:
+def _check_vpc_range(configuration: Configuration, origin: ConfigSource) -> None:
     wanted = configuration.environment.vpc_range
     if configuration.adopt.vpc and wanted != Environment().vpc_range:
         origin.refuse("environment.vpc_range", "has no effect with adopt.vpc. Remove the key")

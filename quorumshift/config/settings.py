@@ -19,8 +19,8 @@ from quorumshift.config.checks import OwnCheck
 from quorumshift.config.keys import DISCOVERIES, FROM_NODES, MANAGED, TLS, TLS_OFF, VERIFY_FULL
 from quorumshift.config.template_json import encode_for_template
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.domain.serialization import from_json, to_json
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _MOST = 50
 """Of a stack (CloudFormation's API reference, CreateStack)."""
@@ -29,7 +29,7 @@ def stack_tags(configuration: Configuration) -> dict[str, str]:
     return {key: value for key, value in ours.items() if not other_spelling(key, theirs)} | theirs
 
 
-def check_tags(configuration: Configuration, origin: Origin) -> None:
+def check_tags(configuration: Configuration, origin: ConfigSource) -> None:
     """Raise ``InvalidConfiguration`` for tags with which no stack could be created."""
     tags = stack_tags(configuration)
     if len(tags) > _MOST:

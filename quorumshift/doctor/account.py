@@ -4,10 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorumshift.doctor.checks import NOT_CREATED, Checklist, Fact, PendingStacks, check, listed
+from quorumshift.doctor.checks import (
+    NOT_CREATED,
+    Checklist,
+    PendingStacks,
+    QueryResult,
+    check,
+    join_sorted,
+)
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.pasting import secret
+from quorumshift.doctor.fix_snippets import secret
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.service import read_service
 from quorumshift.domain.request.safeguards import UPDATE_STACKS
@@ -43,12 +50,12 @@ def read_github(aws: Aws) -> str | None:
 
 
 @query_each("secretsmanager:DescribeSecret")
-def read_secrets(aws: Aws) -> Mapping[str, Fact[bool]]:
+def read_secrets(aws: Aws) -> Mapping[str, QueryResult[bool]]:
     """Read whether each secret is usable, and not scheduled for deletion. No value is read."""
     return aws.each(is_usable, (*aws.expected.generated_secrets, *aws.expected.given_secrets))
 
 
-def is_usable(aws: Aws, secret: str) -> Fact[bool]:
+def is_usable(aws: Aws, secret: str) -> QueryResult[bool]:
     """Read whether one secret, given by name or ARN, is usable."""
     return look_up(
         lambda: aws("secretsmanager").describe_secret(SecretId=secret).get("DeletedDate") is None,
@@ -57,13 +64,13 @@ def is_usable(aws: Aws, secret: str) -> Fact[bool]:
 
 
 @query_each("servicequotas:GetServiceQuota")
-def read_quota(aws: Aws) -> Mapping[str, Fact[float]]:
+def read_quota(aws: Aws) -> Mapping[str, QueryResult[float]]:
     """Read how many vCPUs may run at once on each capacity provider of the service."""
     weights = aws.expected.service.capacity_providers
     return aws.each(_quota, (name for name in sorted(weights) if weights[name]))
 
 
-def _quota(aws: Aws, provider: str) -> Fact[float]:
+def _quota(aws: Aws, provider: str) -> QueryResult[float]:
     which = {"ServiceCode": "fargate", "QuotaCode": _QUOTAS[provider]}
     return look_up(
         lambda: float(aws("service-quotas").get_service_quota(**which)["Quota"]["Value"]),
@@ -87,7 +94,7 @@ def check_configuration(
     """Report the configuration file, which was validated before the doctor began."""
     checks.ok("file", expected.file)
     if adopted := expected.adopt.looked_for:
-        checks.ok("[adopt]", f"{listed(adopted)}: checked below")
+        checks.ok("[adopt]", f"{join_sorted(adopted)}: checked below")
     if expected.drift is None:
         return
     if missing := expected.drift.describe_missing_safeguards():

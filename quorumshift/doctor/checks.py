@@ -88,7 +88,7 @@ class Unknown(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Fact(Generic[T]):
+class QueryResult(Generic[T]):
     """The answer to one query: a ``value``; no value, because the resource does not exist; or
     ``unknown``, which says why there is no answer."""
 
@@ -179,7 +179,7 @@ class Checklist:
             self.require(holds, name, seen, fix)
 
     def value(
-        self, fact: Fact[T], name: str, missing: str, fix: str, not_yet: str = ""
+        self, fact: QueryResult[T], name: str, missing: str, fix: str, not_yet: str = ""
     ) -> T | None:
         """Return the fact's value. If it has none, add a FAIL that says ``missing``, or a SKIP.
 
@@ -217,7 +217,7 @@ def because(what: str) -> str:
     return f"because {what}"
 
 
-def listed(items: Iterable[str]) -> str:
+def join_sorted(items: Iterable[str]) -> str:
     """Join the items as ``a, b, c``: sorted, each once."""
     return ", ".join(sorted(set(items)))
 

@@ -12,11 +12,11 @@ from quorumshift.config.settings import PREFIX
 from quorumshift.doctor.checks import (
     NOT_CREATED,
     Checklist,
-    Fact,
     PendingStacks,
+    QueryResult,
     because,
     check,
-    listed,
+    join_sorted,
 )
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
@@ -102,18 +102,18 @@ def read_alarms(aws: Aws) -> Mapping[str, str] | None:
 
 
 @query_each("lambda:GetFunction")
-def read_functions(aws: Aws) -> Mapping[str, Fact[Function]]:
+def read_functions(aws: Aws) -> Mapping[str, QueryResult[Function]]:
     """Read the functions of the stack."""
     return aws.each(get_function, aws.expected.functions)
 
 
 @query_each("lambda:GetFunction")
-def read_own_functions(aws: Aws) -> Mapping[str, Fact[Function]]:
+def read_own_functions(aws: Aws) -> Mapping[str, QueryResult[Function]]:
     """Read the functions that ``[[checks]]`` names."""
     return aws.each(get_function, aws.expected.configuration.functions_of_checks)
 
 
-def get_function(aws: Aws, name: str) -> Fact[Function]:
+def get_function(aws: Aws, name: str) -> QueryResult[Function]:
     """Read one function. We use GetFunction, because Lambda allows a hundred of these calls a
     second, but only fifteen of the others (Developer Guide, "Lambda quotas")."""
     return look_up(
@@ -143,12 +143,12 @@ def _parse_function(found: Mapping[str, Any]) -> Function:
 
 
 @query_each("states:DescribeStateMachine")
-def read_machines(aws: Aws) -> Mapping[str, Fact[str]]:
+def read_machines(aws: Aws) -> Mapping[str, QueryResult[str]]:
     """Read the status of each state machine."""
     return aws.each(_status, aws.expected.machines)
 
 
-def _status(aws: Aws, machine: str) -> Fact[str]:
+def _status(aws: Aws, machine: str) -> QueryResult[str]:
     arn = aws[read_identity].required.arn_of("states", f"stateMachine:{machine}")
     return look_up(
         lambda: str(aws("stepfunctions").describe_state_machine(stateMachineArn=arn)["status"]),
@@ -163,7 +163,7 @@ def check_alarms(checks: Checklist, facts: Facts, group: DeploymentSetup) -> Non
         return
     if group.alarms_off and not group.hooks:
         off = "these alarms are disabled for deployments and can't trigger a rollback"
-        checks.fail("alarms", f"{off}: {listed(group.alarms)}", checks.redeploy)
+        checks.fail("alarms", f"{off}: {join_sorted(group.alarms)}", checks.redeploy)
         return
     check_named_alarms(checks, facts, group.alarms, off=group.alarms_off)
 
@@ -182,15 +182,17 @@ def check_named_alarms(
     firing = [name for name in names if states.get(name) == "ALARM"]
     if missing:
         own = "if this is your own alarm, create it or remove it from `[alarms] own`. Then"
-        checks.fail("alarms", f"alarm not found: {listed(missing)}", f"{own} {checks.redeploy}")
+        checks.fail(
+            "alarms", f"alarm not found: {join_sorted(missing)}", f"{own} {checks.redeploy}"
+        )
         return
     if off and not firing:
-        checks.ok("alarms", f"{listed(names)}: disabled until the next quorumshift deployment")
+        checks.ok("alarms", f"{join_sorted(names)}: disabled until the next quorumshift deployment")
         return
     checks.require(
         not firing,
         "alarms",
-        f"{listed(firing)} in ALARM" if firing else f"{len(names)} found, none in ALARM",
+        f"{join_sorted(firing)} in ALARM" if firing else f"{len(names)} found, none in ALARM",
         "resolve the cause or wait for the alarm to clear. A deployment started now would roll "
         "back immediately",
     )
@@ -213,7 +215,7 @@ def check_functions(
     """Check that all functions of the stack exist and can be invoked."""
     existing = () if pending.upgrades else expected.before_update.functions
     functions = {
-        name: Fact(unknown=NOT_CREATED) if fact.absent and name not in existing else fact
+        name: QueryResult(unknown=NOT_CREATED) if fact.absent and name not in existing else fact
         for name, fact in facts[read_functions].items()
     }
     hooks = {name: fact for name, fact in functions.items() if name in expected.hooks}
@@ -224,7 +226,10 @@ def check_functions(
 
 
 def _of_kind(
-    checks: Checklist, kind: str, functions: Mapping[str, Fact[Function]], pending: PendingStacks
+    checks: Checklist,
+    kind: str,
+    functions: Mapping[str, QueryResult[Function]],
+    pending: PendingStacks,
 ) -> None:
     missing = [name for name, fact in functions.items() if fact.absent]
     unknown = [fact.unknown for fact in functions.values() if fact.unknown]
@@ -236,10 +241,10 @@ def _of_kind(
     if missing and pending.deployment:
         checks.skip(pending.deployment, kind)
     elif missing:
-        checks.fail(kind, f"Lambda function not found: {listed(missing)}", checks.redeploy)
+        checks.fail(kind, f"Lambda function not found: {join_sorted(missing)}", checks.redeploy)
     elif broken:
         fix = f"if the function is Pending, wait. Otherwise, fix the error and {checks.redeploy}"
-        checks.fail(kind, listed(broken), fix)
+        checks.fail(kind, join_sorted(broken), fix)
     elif unknown:
         checks.skip(min(unknown, key=lambda why: why == NOT_CREATED), kind)
     else:

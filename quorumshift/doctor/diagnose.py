@@ -26,10 +26,10 @@ from quorumshift.doctor import (
 from quorumshift.doctor.checks import (
     Check,
     Checklist,
-    Fact,
     Group,
     GroupCheck,
     PendingStacks,
+    QueryResult,
     because,
 )
 from quorumshift.doctor.expected import Expected
@@ -106,7 +106,7 @@ def diagnose_group(name: str, expected: Expected, facts: Facts, pending: Pending
 
 def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
     """Find the stacks of which no resource exists yet. Adopted resources belong to no stack."""
-    of_deployment: list[Fact[Any]] = [
+    of_deployment: list[QueryResult[Any]] = [
         *facts[deployment.read_functions].values(),
         *facts[deployment.read_machines].values(),
     ]
@@ -114,7 +114,7 @@ def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
         of_deployment += [
             facts[one] for one in (deployment.read_setup, *expected.engine.stack_resources)
         ]
-    of_service: list[Fact[Any]] = [facts[service.read_service]]
+    of_service: list[QueryResult[Any]] = [facts[service.read_service]]
     if expected.configuration.creates_load_balancer:
         of_service.append(facts[traffic.read_balancer])
     if not _all_absent(of_deployment):
@@ -149,7 +149,7 @@ def _defined(kind: type[T], modules: Iterable[ModuleType | None]) -> list[T]:
     return list(dict.fromkeys(one for one in members if isinstance(one, kind)))
 
 
-def _all_absent(facts: Iterable[Fact[Any]]) -> bool:
+def _all_absent(facts: Iterable[QueryResult[Any]]) -> bool:
     """Whether none of these resources exists. Unknown facts do not count, because the caller may be
     allowed to read some resources and not others."""
     known = [fact for fact in facts if not fact.unknown]

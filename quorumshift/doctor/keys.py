@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.doctor.checks import Checklist, Fact, PendingStacks, check
+from quorumshift.doctor.checks import Checklist, PendingStacks, QueryResult, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query_each, read_identity
 
@@ -24,7 +24,7 @@ class Key:
 
 
 @query_each("secretsmanager:DescribeSecret", "kms:DescribeKey", "kms:GetKeyPolicy")
-def read_keys(aws: Aws) -> Mapping[str, Fact[Key]]:
+def read_keys(aws: Aws) -> Mapping[str, QueryResult[Key]]:
     """Read the key of each secret that a function reads, unless that is AWS's own."""
     keys = aws.expected.configuration
     secrets = filter(None, (*keys.secrets_of_functions, keys.notifications.slack_secret))

@@ -22,12 +22,12 @@ from quorumshift.doctor.checks import (
     PendingStacks,
     because,
     check,
-    listed,
+    join_sorted,
     numbers,
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.pasting import (
+from quorumshift.doctor.fix_snippets import (
     gateway_endpoints,
     https_from,
     https_out,
@@ -183,7 +183,7 @@ def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
         checks.require(
             vpcs <= {adopted} if adopted else len(vpcs) == 1,
             "VPC",
-            listed(vpcs) or adopted,
+            join_sorted(vpcs) or adopted,
             "correct [adopt] so that the subnets, security groups and load balancer are all in "
             f"{adopted or 'one VPC'}",
         )
@@ -192,12 +192,14 @@ def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
 def _exist(checks: Checklist, name: str, wanted: set[str], found: Mapping[str, object]) -> None:
     """Add a FAIL if some of the ids do not exist."""
     if missing := wanted - found.keys():
-        checks.fail(name, f"{listed(missing)} not found", f"correct [adopt], or {checks.redeploy}")
+        checks.fail(
+            name, f"{join_sorted(missing)} not found", f"correct [adopt], or {checks.redeploy}"
+        )
 
 
 def _addresses(checks: Checklist, wanted: set[str], found: Mapping[str, Subnet]) -> None:
     """Add a FAIL if some of the subnets have no IPv4 addresses."""
-    if without := listed(one for one in wanted & found.keys() if not found[one].cidr):
+    if without := join_sorted(one for one in wanted & found.keys() if not found[one].cidr):
         checks.fail(
             "addresses",
             f"{without} only has IPv6 addresses",
@@ -215,7 +217,7 @@ def _zones(
     checks.require(
         len(zones) >= LEAST_ZONES,
         "zones",
-        f"tasks in {listed(zones) or 'none'}",
+        f"tasks in {join_sorted(zones) or 'none'}",
         f"use subnets in {LEAST_ZONES} Availability Zones. With only {len(zones)}, a zone outage "
         "can take down a majority of the voters",
     )
@@ -246,12 +248,10 @@ def _route_to_aws(
         needed |= {"ec2"}
     found, groups = endpoints.value or {}, facts[read_security_groups].value or {}
     if without and (lacking := needed - found.keys()):
-        seen = (
-            f"cannot reach the AWS APIs: no usable route and no VPC endpoint for {listed(lacking)}"
-        )
+        seen = f"cannot reach the AWS APIs: no usable route and no VPC endpoint for {join_sorted(lacking)}"
         moves = who == _FUNCTIONS and expected.in_place
         fix, paste = _way_out(facts, mine, lacking, may_move=moves)
-        checks.fail(name, f"{listed(one.id for one in without)} {seen}", fix, paste)
+        checks.fail(name, f"{join_sorted(one.id for one in without)} {seen}", fix, paste)
         return
     # Private DNS sends everybody in the VPC to an endpoint, whatever the routes say.
     used = {one: found[one] for one in needed & found.keys() if without or found[one].private_dns}
@@ -264,14 +264,14 @@ def _route_to_aws(
     if wrong:
         seen, fixes, pastes = zip(*wrong, strict=True)
         checks.fail(name, "; ".join(seen), "; ".join(fixes), together(*pastes))
-    elif limited := listed(api for api, one in used.items() if one.is_limited):
+    elif limited := join_sorted(api for api, one in used.items() if one.is_limited):
         fix = (
             f"check that the policy allows the API calls that the {who} make "
             "(docs/reference/permissions.md)"
         )
         checks.warn(name, f"the VPC endpoint for {limited} has a restrictive policy", fix)
     else:
-        way = ("VPC endpoints") if without else listed(one.gateway for one in mine)
+        way = ("VPC endpoints") if without else join_sorted(one.gateway for one in mine)
         checks.ok(name, f"AWS APIs are reachable through {way}")
 
 
@@ -279,7 +279,7 @@ def _unrouted(used: Mapping[str, Endpoint], without: Sequence[Subnet]) -> Iterat
     """A gateway endpoint serves only the subnets whose route table has it."""
     for api, one in sorted(used.items()):
         if one.tables is not None and (lacking := {s.table for s in without} - one.tables):
-            seen = f"route table {listed(lacking)} has no route to the {api} endpoint"
+            seen = f"route table {join_sorted(lacking)} has no route to the {api} endpoint"
             yield seen, ("associate the endpoint with the route table"), routes_to(one.id, lacking)
 
 
@@ -298,9 +298,9 @@ def _shut(
             shut = (c for c in callers.cidrs if not allows(rules, Side(frozenset(), (c,)), _HTTPS))
             closed_to.setdefault(min(one.groups), set()).update(shut)
     for group, ranges in sorted(closed_to.items()):
-        fix = f"allow inbound TCP {_HTTPS} on {group} from {listed(ranges)}"
+        fix = f"allow inbound TCP {_HTTPS} on {group} from {join_sorted(ranges)}"
         yield (
-            f"VPC endpoint security group {group} blocks traffic from {listed(ranges)}",
+            f"VPC endpoint security group {group} blocks traffic from {join_sorted(ranges)}",
             fix,
             https_from(group, ranges),
         )
@@ -310,7 +310,11 @@ def _shut(
             "VPC"
         )
         paste = private_dns(unnamed.values()) if everybody else ((), ())
-        yield (f"private DNS is disabled on the VPC endpoint for {listed(unnamed)}"), fix, paste
+        yield (
+            (f"private DNS is disabled on the VPC endpoint for {join_sorted(unnamed)}"),
+            fix,
+            paste,
+        )
 
 
 def _no_way_out(
@@ -324,7 +328,7 @@ def _no_way_out(
     if not (anywhere if by_routes else any(_concerns(rule, _HTTPS) for rule in rules)):
         fix = f"allow outbound TCP {_HTTPS} in that security group"
         yield (
-            (f"security group {listed(own.groups)} blocks outbound HTTPS"),
+            (f"security group {join_sorted(own.groups)} blocks outbound HTTPS"),
             fix,
             https_out(min(own.groups)),
         )
@@ -408,13 +412,15 @@ def _connections(
     }
     for name, source, target in _needed_connections(expected):
         if source not in ends or target not in ends:
-            lacking = listed({source, target} - ends.keys())
+            lacking = join_sorted({source, target} - ends.keys())
             checks.skip(because(f"no subnets were found for the {lacking}"), name)
             continue
         admitted = {expected.adopt.tasks_security_group, *expected.adopt.other_security_groups}
         is_new = source == _FUNCTIONS and expected.per_node and not ends[source].groups
         if is_new and (own := ends[target].groups) and not own & admitted:
-            seen = f"the stack wouldn't open security group {listed(own)} to the Lambda functions"
+            seen = (
+                f"the stack wouldn't open security group {join_sorted(own)} to the Lambda functions"
+            )
             checks.fail(name, seen, f'add "{min(own)}" to adopt.other_security_groups')
             continue
         if not (ends[source].groups and ends[target].groups):
@@ -480,13 +486,13 @@ def _test_listener(
     guards = (known.groups.get(one) for one in balancer.placement.groups)
     rules = [rule for one in guards if one for rule in one.inbound]
     if internal:
-        source, opened = listed(functions.groups), allows(rules, functions, port)
+        source, opened = join_sorted(functions.groups), allows(rules, functions, port)
     elif not addresses:
         why = "the Lambda functions' public IP address is unknown"
         checks.skip(because(why), name)
         return
     else:
-        source = listed(addresses)
+        source = join_sorted(addresses)
         peer = Side(frozenset(), tuple(f"{one}/32" for one in addresses))
         opened = allows(rules, peer, port)
     checks.require(

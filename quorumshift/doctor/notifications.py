@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
@@ -43,7 +43,7 @@ def read_topic(aws: Aws) -> Topic:
     Reference, "ListSubscriptionsByTopic")."""
     sns, arn = aws("sns"), aws[read_identity].required.arn_of("sns", aws.expected.names.topic)
     key = sns.get_topic_attributes(TopicArn=arn).get("Attributes", {}).get("KmsMasterKeyId", "")
-    found = every(sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn)
+    found = paginate(sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn)
     confirmed = [str(one["SubscriptionArn"]).startswith("arn:") for one in found]
     return Topic(confirmed.count(True), confirmed.count(False), key)
 

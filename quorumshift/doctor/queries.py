@@ -16,8 +16,13 @@ from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 
 from quorumshift.adapters.aws.account import one_line
-from quorumshift.adapters.aws.client import Client, code, message, missing_action
-from quorumshift.doctor.checks import Fact, Unknown
+from quorumshift.adapters.aws.client import (
+    Client,
+    aws_error_code,
+    aws_error_message,
+    missing_action,
+)
+from quorumshift.doctor.checks import QueryResult, Unknown
 from quorumshift.doctor.expected import Expected
 from quorumshift.domain.errors import QuorumshiftError, Transient
 
@@ -50,15 +55,15 @@ class Query(Generic[T]):
 
 def query(
     *actions: str, absent: Sequence[str] = (), per_service: bool = False
-) -> Callable[[Callable[[Aws], T | None]], Query[Fact[T]]]:
+) -> Callable[[Callable[[Aws], T | None]], Query[QueryResult[T]]]:
     """Register a query of one resource. The resource does not exist if the function returns
     ``None``, or if AWS answers with one of the error codes in ``absent``."""
 
-    def register(read: Any) -> Query[Fact[T]]:
-        def fact(aws: Aws) -> Fact[T]:
+    def register(read: Any) -> Query[QueryResult[T]]:
+        def fact(aws: Aws) -> QueryResult[T]:
             return look_up(lambda: read(aws), *absent)
 
-        return Query(read.__name__, fact, actions, Fact(), per_service)
+        return Query(read.__name__, fact, actions, QueryResult(), per_service)
 
     return register
 
@@ -171,30 +176,32 @@ def read_identity(aws: Aws) -> Identity:
     return Identity(str(found["Account"]), str(found["Arn"]), aws.region)
 
 
-def look_up(read: Callable[[], T | None], *absent: str) -> Fact[T]:
+def look_up(read: Callable[[], T | None], *absent: str) -> QueryResult[T]:
     """Call ``read``, and turn its result or its error into a fact. ``absent``: the error codes with
     which AWS says that the resource does not exist."""
     try:
-        return Fact(read())
+        return QueryResult(read())
     except Unknown as error:
-        return Fact(unknown=str(error))
+        return QueryResult(unknown=str(error))
     except ClientError as error:
         return _refused(error, absent)
     # ResponseParserError: a proxy answered instead of AWS; ValueError: the endpoint is not usable
     except (QuorumshiftError, BotoCoreError, ResponseParserError, ValueError) as error:
         cause = error.__cause__
         if isinstance(error, Transient) or not isinstance(cause, ClientError):
-            return Fact(unknown=one_line(error))
+            return QueryResult(unknown=one_line(error))
         return _refused(cause, absent)
 
 
-def _refused(error: ClientError, absent: tuple[str, ...]) -> Fact[T]:
-    return Fact() if code(error) in absent else Fact(unknown=_refusal(error))
+def _refused(error: ClientError, absent: tuple[str, ...]) -> QueryResult[T]:
+    return (
+        QueryResult() if aws_error_code(error) in absent else QueryResult(unknown=_refusal(error))
+    )
 
 
 def _refusal(error: ClientError) -> str:
     """Say why AWS refused a call, and name the IAM action if one is missing."""
     if what := missing_action(error):
         return f"not allowed: missing IAM permission {what}"
-    first, *_ = message(error).split(". ")
-    return one_line(f"{error.operation_name}: {code(error)}: {first}")
+    first, *_ = aws_error_message(error).split(". ")
+    return one_line(f"{error.operation_name}: {aws_error_code(error)}: {first}")

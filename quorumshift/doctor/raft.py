@@ -12,15 +12,20 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift import registry
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
-from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, listed
+from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, join_sorted
 from quorumshift.doctor.deployment import read_active, read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.service import ServiceFacts, read_service
 from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership, quorum
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    MemberListSource,
+    quorum,
+)
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import SPOT
@@ -69,7 +74,7 @@ def read_snapshots(aws: Aws) -> bool | None:
     try:
         found = aws("s3").get_public_access_block(Bucket=observe.snapshots)
     except ClientError as error:
-        if code(error) == "NoSuchPublicAccessBlockConfiguration":
+        if aws_error_code(error) == "NoSuchPublicAccessBlockConfiguration":
             return False
         raise
     return all(found["PublicAccessBlockConfiguration"].values())
@@ -85,7 +90,7 @@ def read_scaling(aws: Aws) -> int | None:
 @query("application-autoscaling:DescribeScheduledActions", per_service=True)
 def read_scheduled(aws: Aws) -> Mapping[str, int]:
     """Read the lowest limit that each scheduled scaling action sets, if it may still run."""
-    actions = every(
+    actions = paginate(
         aws("application-autoscaling").describe_scheduled_actions,
         "ScheduledActions",
         "NextToken",
@@ -188,7 +193,7 @@ def check_nodes(
         checks.skip(moving, _ANSWERS)
     else:
         answers = (
-            f"{listed(unreachable)} did not respond"
+            f"{join_sorted(unreachable)} did not respond"
             if unreachable
             else f"all {len(members)} members responded"
         )
@@ -204,7 +209,7 @@ def check_nodes(
         )
     else:
         checks.require(
-            cluster.membership is Membership.CONFIRMED,
+            cluster.membership is MemberListSource.CONFIRMED,
             _LIST,
             " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
             "if fewer than a quorum of voters respond, see docs/reference/recovery.md. If the "
@@ -301,7 +306,7 @@ def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
         not crowded,
         _ZONES,
         ", ".join(f"{count} in {zone}" for zone, count in sorted(zones.items())),
-        f"an outage in {listed(crowded)} would break the quorum. Use subnets in three zones, then "
+        f"an outage in {join_sorted(crowded)} would break the quorum. Use subnets in three zones, then "
         "replace a voter in that zone (`quorumshift replace`) or redeploy",
     )
     if instances := Counter(node.instance for node in placed if node.instance):
@@ -310,7 +315,7 @@ def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
             not crowded,
             "instances",
             f"{len(placed)} voters on {counted(len(instances), 'instance')}",
-            f"losing {listed(crowded)} would break the quorum. Add an instance, then move a voter "
+            f"losing {join_sorted(crowded)} would break the quorum. Add an instance, then move a voter "
             "to it with `quorumshift replace`. The distinctInstance placement constraint keeps a "
             "service's tasks on separate instances",
         )
@@ -352,7 +357,9 @@ def _spot_per_node(checks: Checklist, facts: Facts) -> None:
     checks.require(
         len(services) - len(on_spot) >= needed,
         _SPOT,
-        f"{listed(on_spot)} may run on Fargate Spot" if on_spot else "no tasks run on Fargate Spot",
+        f"{join_sorted(on_spot)} may run on Fargate Spot"
+        if on_spot
+        else "no tasks run on Fargate Spot",
         f"run at least {needed} services on On-Demand capacity, because AWS can reclaim all Spot "
         "capacity at once",
     )
@@ -426,7 +433,7 @@ def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
         checks.require(
             not low,
             name,
-            f"{listed(low) or f'the lowest scheduled capacity is {min(actions.values())}'}; {rule}",
+            f"{join_sorted(low) or f'the lowest scheduled capacity is {min(actions.values())}'}; {rule}",
             f"raise the scheduled action's capacity to at least {least} (`aws "
             "application-autoscaling put-scheduled-action`), or delete the action. Scaling in "
             "stops tasks that hold the cluster's data",

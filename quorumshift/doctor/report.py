@@ -10,9 +10,9 @@ from typing import Any
 
 from quorumshift.doctor.checks import DEFERRED, NOT_APPLICABLE, WARNING, Check, CheckState, Group
 from quorumshift.doctor.titles import title_of
-from quorumshift.domain.data import to_json
+from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import counted, one_line
-from quorumshift.report.wrapping import folded
+from quorumshift.report.wrapping import wrap_with_prefix
 
 _MARGIN = "(?:^|(?<=^  ))"
 COLOURS = {f"{_MARGIN}OK": "32", f"{_MARGIN}SKIP": "33", f"{_MARGIN}FAIL": "31;1"}
@@ -44,9 +44,9 @@ def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
         names = ", ".join(title_of(group.name) for group in alike)
         warns = any(one.seen.startswith(WARNING) for one in checks)
         if brief and state is not CheckState.FAIL and not warns:
-            lines += folded(f"{state.name:<4} ", f"{names}: {_summary(checks)}")
+            lines += wrap_with_prefix(f"{state.name:<4} ", f"{names}: {_summary(checks)}")
             continue
-        lines += folded(f"{state.name:<4} ", names)
+        lines += wrap_with_prefix(f"{state.name:<4} ", names)
         for check in _gathered([_titled(one) for one in checks]):
             lines += _check(check)
     return "\n".join([*lines, *omitted, _total(groups)])
@@ -84,7 +84,7 @@ def _routine_summary(groups: Sequence[Group]) -> list[str]:
     ]
     if unused := sum(count for why, count in reasons.items() if why not in DEFERRED):
         notes.append(f"{counted(unused, 'check')} not applicable (use --all to list every check)")
-    return [line for note in notes for line in folded("", note)]
+    return [line for note in notes for line in wrap_with_prefix("", note)]
 
 
 def _total(groups: Sequence[Group]) -> str:
@@ -117,9 +117,9 @@ def _gathered(checks: Sequence[Check]) -> list[Check]:
 
 def _check(check: Check) -> list[str]:
     head = f"  {check.state.name:<4} "
-    lines = folded(head, f"{check.name}: {check.seen}")
+    lines = wrap_with_prefix(head, f"{check.name}: {check.seen}")
     if check.fix:
-        lines += folded(f"{'':{len(head)}}fix: ", check.fix)
+        lines += wrap_with_prefix(f"{'':{len(head)}}fix: ", check.fix)
     # Not folded, so that they can be pasted.
     pastes = {
         "run": check.commands,

@@ -9,17 +9,17 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.doctor.checks import (
     NOT_CREATED,
     WARNING,
     Checklist,
-    Fact,
     PendingStacks,
+    QueryResult,
     Unknown,
     because,
     check,
-    listed,
+    join_sorted,
 )
 from quorumshift.doctor.deployment import DeploymentSetup, read_functions, read_setup
 from quorumshift.doctor.expected import Expected
@@ -60,7 +60,7 @@ class Permission:
 
 
 @query_each("iam:GetRole", per_service=True)
-def read_roles(aws: Aws) -> Mapping[str, Fact[Role]]:
+def read_roles(aws: Aws) -> Mapping[str, QueryResult[Role]]:
     """Read the roles that are named: ``task``, ``execution``, ``deployment``, and the hooks'."""
     source, setup = aws[read_definition].value or aws.expected.adopt, aws[read_setup].value
     arns = {
@@ -73,7 +73,7 @@ def read_roles(aws: Aws) -> Mapping[str, Fact[Role]]:
 
 
 @query_each("iam:SimulatePrincipalPolicy", per_service=True)
-def read_denied(aws: Aws) -> Mapping[str, Fact[tuple[str, ...]]]:
+def read_denied(aws: Aws) -> Mapping[str, QueryResult[tuple[str, ...]]]:
     """Simulate what a deployment needs of each role, and return what is denied."""
     expected, identity = aws.expected, aws[read_identity].required
     definition, setup = aws[read_definition].value, aws[read_setup].value
@@ -107,7 +107,7 @@ def hook_callers(
     return {f"hook {n}" if n > 1 else "hook": one for n, one in enumerate(calls.items(), 1)}
 
 
-def get_role(aws: Aws, arn: str) -> Fact[Role]:
+def get_role(aws: Aws, arn: str) -> QueryResult[Role]:
     """Read the role with this ARN."""
 
     def read() -> Role:
@@ -134,7 +134,7 @@ def _list(value: Any) -> Iterable[Any]:
     return value if isinstance(value, list) else [] if value is None else [value]
 
 
-def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> Fact[tuple[str, ...]]:
+def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> QueryResult[tuple[str, ...]]:
     """List the permissions that the role's own policies deny, a short text for each. Policies of
     resources and keys are not simulated."""
     return look_up(lambda: tuple(text for one in needed for text in _denied(aws, arn, one)), *_NONE)
@@ -143,7 +143,7 @@ def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> Fact[tuple[str
 def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
     # An organisation's policy on regions denies a request that names none.
     context = {"iam:PassedToService": _TASKS, "aws:RequestedRegion": aws.region}
-    results = every(
+    results = paginate(
         aws("iam").simulate_principal_policy,
         "EvaluationResults",
         "Marker",
@@ -258,7 +258,7 @@ def check_roles(
             checks.require(
                 service in role.trusts,
                 name,
-                f"{role.name} trusts {listed(role.trusts) or 'no AWS service'}",
+                f"{role.name} trusts {join_sorted(role.trusts) or 'no AWS service'}",
                 f"add {service} to the role's trust policy (`aws iam update-assume-role-policy`)",
             )
     of_hooks = {kind: f"{kind} role may call the hooks" for kind in callers}
@@ -278,7 +278,10 @@ def _why(not_yet: str, adopted: str, kind: str) -> str:
 
 
 def _simulated(
-    checks: Checklist, name: str, denied: Fact[tuple[str, ...]] | None, pending: PendingStacks
+    checks: Checklist,
+    name: str,
+    denied: QueryResult[tuple[str, ...]] | None,
+    pending: PendingStacks,
 ) -> None:
     if denied is None:
         why = pending.deployment or because(

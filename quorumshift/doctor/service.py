@@ -20,7 +20,7 @@ from quorumshift.doctor.checks import (
     Unknown,
     because,
     check,
-    listed,
+    join_sorted,
     numbers,
 )
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
@@ -428,8 +428,12 @@ def _providers(
     unknown = set(has) - cluster.providers if cluster and not expected.in_place else set()
     wanted = {one: weight for one, weight in expected.service.capacity_providers.items() if weight}
     if unknown:
-        fix = f"add {listed(unknown)} to the cluster (`aws ecs put-cluster-capacity-providers`)"
-        checks.fail(name, f"{shown}; {listed(unknown)} is not associated with the ECS cluster", fix)
+        fix = (
+            f"add {join_sorted(unknown)} to the cluster (`aws ecs put-cluster-capacity-providers`)"
+        )
+        checks.fail(
+            name, f"{shown}; {join_sorted(unknown)} is not associated with the ECS cluster", fix
+        )
         return
     checks.require(
         expected.adopt.service or (_same(has, wanted) and base == expected.service.on_demand_base),
@@ -483,7 +487,7 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
         "or register and deploy a matching revision",
     )
     wanted, container = expected.service.container, found.deployed(expected)
-    has = listed(one.name for one in found.containers)
+    has = join_sorted(one.name for one in found.containers)
     checks.require(
         container is not None,
         "container",
@@ -581,7 +585,7 @@ def _secrets(
     checks.advise(
         not plain,
         "secrets",
-        f"{listed(plain)} in plain text"
+        f"{join_sorted(plain)} in plain text"
         if plain
         else f"none in plain text, {len(container.secrets)} by reference",
         "rotate the secret, because anyone who can describe task definitions can read it. Store "
@@ -597,9 +601,9 @@ def _variables(checks: Checklist, expected: Expected, container: Container) -> N
     checks.require(
         not wrong,
         "variables",
-        f"{listed(wrong)} is missing or has the wrong value for {expected.dialect.name}"
+        f"{join_sorted(wrong)} is missing or has the wrong value for {expected.dialect.name}"
         if wrong
         else "all required environment variables are set",
-        f"register a revision with {listed(f'{name}={wanted[name]}' for name in wrong)}. "
+        f"register a revision with {join_sorted(f'{name}={wanted[name]}' for name in wrong)}. "
         "Otherwise, green nodes would become voters automatically, so the deployment is rejected",
     )

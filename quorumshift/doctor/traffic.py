@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.listeners import (
     catches_all,
     group_name,
@@ -22,7 +22,7 @@ from quorumshift.doctor.checks import (
     Unknown,
     because,
     check,
-    listed,
+    join_sorted,
 )
 from quorumshift.doctor.deployment import DeploymentSetup, read_active, read_setup
 from quorumshift.doctor.expected import Expected
@@ -124,7 +124,7 @@ def read_listeners(aws: Aws) -> tuple[Listener, ...]:
     if balancer is None:
         raise Unknown(because("the load balancer was not found"))
     elbv2, rules = aws("elbv2"), setup.rules if setup else frozenset()
-    found = every(
+    found = paginate(
         elbv2.describe_listeners, "Listeners", "NextMarker", "Marker", LoadBalancerArn=balancer.arn
     )
     ours = _our_groups(expected) if expected.engine.shifts_by_rule(expected) else frozenset()
@@ -177,7 +177,7 @@ def _read_listener(
     ``named``, or else of the first rule that forwards to a target group in ``by_rule``, or else the
     default action."""
     arn, actions = str(found["ListenerArn"]), found.get("DefaultActions") or ()
-    rules = [*every(elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=arn)]
+    rules = [*paginate(elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=arn)]
     others = [rule for rule in rules if not rule.get("IsDefault")]
     moved = next(
         (rule for rule in rules if rule.get("RuleArn") in named),
@@ -383,7 +383,7 @@ def _left_behind(
         return
     for one in listeners:
         used = {*one.ruled, *(arn for arn, weight in one.weights.items() if weight)}
-        if one not in moved and (ours := listed(known[arn] for arn in used & known.keys())):
+        if one not in moved and (ours := join_sorted(known[arn] for arn in used & known.keys())):
             seen = f"{one.arn.partition(':listener/')[2] or one.arn} forwards to {ours}"
             checks.fail(f"listener on port {one.port}", seen, LEFT_BEHIND)
 
@@ -467,7 +467,7 @@ def _listener(
             "another rule or the default action",
             ("keep only one rule that forwards to these target groups"),
         )
-    ruled = listed(known[arn] for arn in found.ruled & known.keys())
+    ruled = join_sorted(known[arn] for arn in found.ruled & known.keys())
     if ruled and not by_rule and not used.keys() & known.keys():
         checks.fail(name, f"{seen}; only non-default rules forward to {ruled}", SHARED_LISTENER)
     elif foreign:
@@ -492,7 +492,7 @@ def _listener(
     elif idle:
         checks.fail(
             name,
-            f"{seen}; {listed(idle)} has no healthy targets, so requests fail with HTTP 503",
+            f"{seen}; {join_sorted(idle)} has no healthy targets, so requests fail with HTTP 503",
             f'{forward}. If neither group has healthy targets, see the "healthy targets" check '
             "below",
         )
@@ -622,7 +622,7 @@ def _healthy(
     checks.require(
         healthy >= service.desired and not failing,
         name,
-        f"{healthy} of {service.desired}" + (f"; {listed(failing)}" if failing else ""),
+        f"{healthy} of {service.desired}" + (f"; {join_sorted(failing)}" if failing else ""),
         "check the health check's path and port, the security groups, and the task's log",
     )
 
@@ -667,6 +667,6 @@ def check_setup_targets(
     checks.require(
         setup.targets == names,
         name,
-        listed(setup.targets) or "none",
-        f"expected target groups {listed(names)}. Correct [adopt], or {fix}",
+        join_sorted(setup.targets) or "none",
+        f"expected target groups {join_sorted(names)}. Correct [adopt], or {fix}",
     )

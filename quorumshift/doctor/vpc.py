@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.doctor.checks import (
-    Fact,
+    QueryResult,
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.queries import Aws, query
@@ -197,7 +197,7 @@ def _is_limited(policy: str | None) -> bool:
 def _placements(aws: Aws) -> list[Placement]:
     """Find where all task sets, the load balancer and the function Observe are."""
     services = [one[read_service].value for one in aws.services]
-    observe = aws[read_functions].get(aws.expected.observe, Fact())
+    observe = aws[read_functions].get(aws.expected.observe, QueryResult())
     balancer = aws[read_balancer].value
     placed = (*(each for one in services if one for each in one.sets), balancer, observe.value)
     instances = (one[read_instances].value for one in aws.services)
@@ -209,7 +209,7 @@ def _describe(aws: Aws, operation: str, key: str, by: str, ids: set[str]) -> lis
     if not ids:
         return []
     filters = [{"Name": by, "Values": sorted(ids)}]
-    return list(every(getattr(aws("ec2"), operation), key, "NextToken", Filters=filters))
+    return list(paginate(getattr(aws("ec2"), operation), key, "NextToken", Filters=filters))
 
 
 def _parse_subnet(
@@ -246,7 +246,7 @@ def _default_gateway(routes: Iterable[Mapping[str, Any]]) -> str:
 def _public_addresses(aws: Aws, gateways: set[str]) -> dict[str, tuple[str, ...]]:
     if not gateways:
         return {}
-    found = every(
+    found = paginate(
         aws("ec2").describe_nat_gateways, "NatGateways", "NextToken", NatGatewayIds=sorted(gateways)
     )
     return {

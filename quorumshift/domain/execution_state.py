@@ -13,9 +13,9 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from quorumshift.domain.data import from_json, from_partial_json, stored_as, table
 from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
 from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.serialization import from_json, from_partial_json, get_mapping, stored_as
 
 if TYPE_CHECKING:
     from quorumshift.domain.request.request import Request
@@ -100,7 +100,7 @@ class RevisionChange:
     """The image is the serving one. Only checked if pre-deploy steps run or are skipped."""
     unfit: str = ""
     """Why ECS cannot make a rolling deployment that has begun one node at a time."""
-    beside: Mapping[str, str] = field(default_factory=dict)
+    other_revisions: Mapping[str, str] = field(default_factory=dict, metadata=stored_as("beside"))
     """In a rollback, or with ``everyNode``: each other service → ARN of its revision."""
     setups: Mapping[str, str] = field(default_factory=dict)
     """In a rollback: each service that must change → the fingerprint of its own settings."""
@@ -221,7 +221,7 @@ class Assessment:
 
 
 @dataclass(frozen=True, slots=True)
-class Evidence:
+class PollFindings:
     """What a poll or the final verification saw. ``failures``: the green tasks that stopped.
     ``serving``: which revision serves, as a sentence. ``touched``: a deployment was started.
     ``held``: it is left unfinished, with all locks. ``left_out``: the services that it has not
@@ -229,7 +229,7 @@ class Evidence:
 
     checks: tuple[HookResult, ...] | None = None
     failures: tuple[Any, ...] = ()
-    meaning: Assessment = Assessment()
+    assessment: Assessment = field(default=Assessment(), metadata=stored_as("meaning"))
     serving: str = ""
     touched: bool = False
     held: bool = False
@@ -260,14 +260,14 @@ class _State:
 class DeployState(_State):
     """The data of ``deploy``. A section is ``None`` or empty until its state has run.
 
-    ``room``: the preemption of another deployment. ``snapshot``: whether one must be saved.
+    ``preemption``: the preemption of another deployment. ``snapshot``: whether one must be saved.
     ``missed``, ``missed_of_rollback``: the failed polls of the deployment and of its rollback.
     """
 
     execution: ExecutionRef = field(default_factory=ExecutionRef)
     timing: Timing = field(default_factory=Timing)
     claim: Claim = field(default_factory=Claim)
-    room: Preempted | None = None
+    preemption: Preempted | None = field(default=None, metadata=stored_as("room"))
     build: Build = field(default_factory=Build)
     revision: RevisionChange = field(default_factory=RevisionChange)
     verification: Verification | None = None
@@ -277,13 +277,13 @@ class DeployState(_State):
     pre_deploy_results: Mapping[str, str] | None = None
     command_step: CommandStep | None = None
     deployment: DeploymentRef = field(default_factory=DeploymentRef)
-    woken: Wait = field(default_factory=Wait)
-    observation: Evidence = field(default_factory=Evidence)
+    last_wait: Wait = field(default_factory=Wait, metadata=stored_as("woken"))
+    observation: PollFindings = field(default_factory=PollFindings)
     missed: FailedPolls = field(default_factory=FailedPolls)
     stop: Stop | None = None
     rollback: Rollback = field(default_factory=Rollback)
     missed_of_rollback: FailedPolls = field(default_factory=FailedPolls)
-    outcome: Evidence = field(default_factory=Evidence)
+    outcome: PollFindings = field(default_factory=PollFindings)
 
     @property
     def request(self) -> Request:
@@ -308,7 +308,7 @@ class DeployState(_State):
     @property
     def commit(self) -> str:
         """The commit that the request asks to build, or empty."""
-        return str(table(table(self.data, "request"), "source").get("commit") or "")
+        return str(get_mapping(get_mapping(self.data, "request"), "source").get("commit") or "")
 
     @property
     def irreversible(self) -> bool:
@@ -338,7 +338,7 @@ class DeployState(_State):
     @property
     def preempted(self) -> str:
         """The id of the deployment that was stopped in favour of this one, or empty."""
-        return self.room.deployment if self.room and self.room.stopped else ""
+        return self.preemption.deployment if self.preemption and self.preemption.stopped else ""
 
     @property
     def checks(self) -> tuple[HookResult, ...]:
@@ -387,7 +387,7 @@ class DeployState(_State):
     @property
     def seconds_saved(self) -> int:
         """By how much an event shortened the last wait."""
-        waited = self.woken.seconds
+        waited = self.last_wait.seconds
         return 0 if waited is None else max(0, self.timing.poll_seconds - waited)
 
     @property

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 
-class Due(StrEnum):
+class ReplacementReason(StrEnum):
     """Why a node should give up its place."""
 
     UNHEALTHY = "unhealthy"
@@ -76,7 +76,7 @@ class DueNode:
 
     address: str
     """Its address."""
-    due: Due
+    due: ReplacementReason
     """Why it should give up its place."""
     rule: Rule | None
     """The rule that holds it; ``None``: it is being replaced."""

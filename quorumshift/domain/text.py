@@ -28,7 +28,7 @@ _COMMAND = re.compile(r"^(\s*)::")
 _MEANT_BY_MARKDOWN = re.compile(r"[\\`*\[\]|]")
 
 
-def page(text: str) -> str:
+def escape_control_characters(text: str) -> str:
     """Escape text for a terminal or a message. Newlines and tabs stay."""
     return _UNSAFE.sub(_escape, text.replace("\r\n", "\n"))
 
@@ -36,7 +36,7 @@ def page(text: str) -> str:
 def coloured(text: str, colours: Mapping[str, str]) -> str:
     """Escape text for a terminal, and then colour it, so that only our own codes arrive.
     ``colours``: a pattern → the parameters of ECMA-48's SGR for what it matches."""
-    shown = page(text)
+    shown = escape_control_characters(text)
     for pattern, colour in colours.items():
         shown = re.sub(pattern, f"\x1b[{colour}m\\g<0>\x1b[0m", shown, flags=re.MULTILINE)
     return shown
@@ -44,7 +44,7 @@ def coloured(text: str, colours: Mapping[str, str]) -> str:
 
 def one_line(text: object) -> str:
     """Escape text as one line for a terminal, a table or a log. A line break becomes a space."""
-    return page(_BREAKS.sub(" ", str(text))).replace("\t", " ")
+    return escape_control_characters(_BREAKS.sub(" ", str(text))).replace("\t", " ")
 
 
 def as_json(document: Any, indent: int | None = 2) -> str:
@@ -63,7 +63,7 @@ def job_line(text: object) -> str:
 def job_data(text: str, more: str = "") -> str:
     """Data of a workflow command (GitHub Actions documentation, "Workflow commands"). ``more``:
     further characters that have a meaning where the data stands."""
-    shown = page(text)
+    shown = escape_control_characters(text)
     for special in ("%", "\r", "\n", *more):
         shown = shown.replace(special, f"%{ord(special):02X}")
     return shown

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-    from quorumshift.config.keys import OwnKeys
+    from quorumshift.config.keys import ConfigExtension
     from quorumshift.config.settings import Settings
     from quorumshift.domain.messages.outcome import Messages
     from quorumshift.function_specs import EngineFunctions
@@ -83,7 +83,7 @@ class Engine(ABC):
 
     @property
     @abstractmethod
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         """Its keys, defaults and rules, from its module ``config``."""
 
     @property

@@ -18,22 +18,22 @@ from quorumshift.guard.decisions.change.irreversible import why_no_way_back
 from quorumshift.guard.decisions.requests import FOLLOW, goes_back
 from quorumshift.guard.decisions.revisions import changing, previous, versions_beside
 from quorumshift.guard.deployments import RollingDeployments
-from quorumshift.guard.fitness import judge, without_guard
 from quorumshift.guard.model.actions import Append, Overrule
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.carried import last_cache
 from quorumshift.guard.model.events import Stopped
 from quorumshift.guard.model.journals import Identity, Journal
-from quorumshift.guard.model.record import Record, Status, id_for
+from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, id_for
 from quorumshift.guard.model.services import (
     ServiceTasks,
+    find_unfinished_deployments,
     primary_revisions,
     running_text,
     serving_revision,
-    unsettled,
     why_twins,
 )
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
+from quorumshift.guard.service_requirements import judge, without_guard
 from quorumshift.ports.deployments import Hold
 from quorumshift.usecases.stopping import (
     CREATION_SECONDS,
@@ -52,7 +52,7 @@ _LOOKS_BACK = 100
 """How many executions are searched for that of a deployment."""
 
 
-def state_in_executions(executions: StepFunctionsExecutions, why: str) -> State:
+def state_in_executions(executions: StepFunctionsExecutions, why: str) -> GuardState:
     """Return what the newest execution with a record knows. ``why`` the table is of no use."""
     print(
         one_line(f"quorumshift: reading state from ECS and Step Functions instead, because {why}"),
@@ -61,7 +61,7 @@ def state_in_executions(executions: StepFunctionsExecutions, why: str) -> State:
     caches = (
         last_cache(executions.place(execution.id).document) for execution in executions.newest(5)
     )
-    return next((State.of(cache.record) for cache in caches if cache), State())
+    return next((GuardState.of(cache.record) for cache in caches if cache), GuardState())
 
 
 class FleetReader:
@@ -80,7 +80,7 @@ class FleetReader:
 
     def hold(self) -> Hold | None:
         """Return the hold that leaves the services unfinished, if there is one."""
-        if not (record := self._deployments.newest()) or record.status is not Status.HELD:
+        if not (record := self._deployments.newest()) or record.status is not RecordStatus.HELD:
             return None
         record = self._deployments.known(services := self._fleet.survey()).record or record
         if not record.holds_mixed(services):
@@ -89,8 +89,8 @@ class FleetReader:
         before = record.before[services[0].name]
         has_twins = self._deployments.situation(services).has_twins
         twins = why_twins(self.services()) if has_twins else ""
-        ways = record.ways_out(twins=bool(twins))
-        final = record.mark.irreversible
+        ways = record.explain_hold_options(twins=bool(twins))
+        final = record.metadata.irreversible
         return Hold(record.id, cause, ways, before, final, record.frozen, twins)
 
     def accept_cluster(self) -> None:
@@ -115,7 +115,7 @@ class FleetReader:
         return goes_back(request) or self._deployments.state().has_failed_late
 
     def is_deploying(self) -> bool:
-        return bool(unsettled(self._fleet.services()))
+        return bool(find_unfinished_deployments(self._fleet.services()))
 
     def given_up_since(self, at: float) -> str:
         return self._fleet.given_up_since(at)
@@ -170,7 +170,7 @@ class FleetReader:
             and goes_back(request)
         ):
             why = why_no_way_back(last, deployments.situation(services))
-            reasons.append(f"{why}. Next: {last.ways_out()}")
+            reasons.append(f"{why}. Next: {last.explain_hold_options()}")
         if gone := deployments.pinner.why_gone(
             versions_beside(stored, services, request, revision)
         ):
@@ -216,7 +216,7 @@ class RollingStopper(DeploymentStopper):
         if record is None or record.id != id_for(execution.id):
             return DeploymentStopper.stop(self, execution)
         is_held = record.holds(services := self.deployments.fleet.survey())
-        if record.status is not Status.RUNNING and not is_held:
+        if record.status is not RecordStatus.RUNNING and not is_held:
             return DeploymentStopper.stop(self, execution)
         if record.rolls_back and not self.deployments.situation(services).has_twins:
             advice = (
@@ -226,7 +226,7 @@ class RollingStopper(DeploymentStopper):
                 f"deployment {record.id} was not stopped because it is already a rollback. {advice}"
             )
             return StopResult(StopEffect.NOTHING, text, record.id)
-        if record.mark.irreversible and not record.converted and self._has_no_old_voter(record):
+        if record.metadata.irreversible and not record.converted and self._has_no_old_voter(record):
             return build_too_late_result(record.id)
         stop = Stopped(record.id)
         state = self.deployments.known(services)
@@ -264,7 +264,7 @@ class RollingStopper(DeploymentStopper):
             execution = self.executions.describe(execution.id)
         return execution
 
-    def _has_no_old_voter(self, record: Record) -> bool:
+    def _has_no_old_voter(self, record: DeploymentRecord) -> bool:
         """Whether the last voter of the old version is known to have left. Until ECS shows the
         deployment, every task looks current."""
         shown = {service.name: service.primary.id for service in self.deployments.fleet.services()}

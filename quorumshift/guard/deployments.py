@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.errors import DeploymentRefused, Transient
 from quorumshift.domain.last_execution import LastExecution
@@ -20,22 +20,29 @@ from quorumshift.guard.aws.fleet import Fleet
 from quorumshift.guard.decisions import rollbacks
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.executor import Executor
-from quorumshift.guard.fitness import READY, judge, limits_of, safer_percentages
 from quorumshift.guard.model.actions import Abandon, Deploy, Machine
 from quorumshift.guard.model.cache import Applied, Cache
-from quorumshift.guard.model.events import Event, Outcome, Requested, Situation, Stopped, Updated
+from quorumshift.guard.model.duty_result import Save
+from quorumshift.guard.model.events import (
+    Event,
+    Outcome,
+    Requested,
+    Stopped,
+    TransitionContext,
+    Updated,
+)
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.plan import Save
-from quorumshift.guard.model.record import BACK, Record, Status, id_for
+from quorumshift.guard.model.record import BACK, DeploymentRecord, RecordStatus, id_for
 from quorumshift.guard.model.services import (
     UNFOLLOWED,
+    EcsDeploymentRef,
     Services,
-    Target,
     primaries,
     select,
 )
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.versions import Version, Versions
+from quorumshift.guard.service_requirements import READY, judge, limits_of, safer_percentages
 from quorumshift.ports.deployments import OwnDeployment
 from quorumshift.ports.system import Clock
 
@@ -62,7 +69,7 @@ class RollingDeployments:
     pinner: Pinner
     clock: Clock
     executor: Executor
-    last_resort: Callable[[str], State] | None = None
+    last_resort: Callable[[str], GuardState] | None = None
     """Is told why the table does not answer, and returns what else is known. A command has one."""
 
     def asked_by(self, by: str, execution: str = "") -> RollingDeployments:
@@ -76,7 +83,7 @@ class RollingDeployments:
 
     # Read
 
-    def state(self) -> State:
+    def state(self) -> GuardState:
         """Read the state, for a caller that will not change it. Raises ``Transient``."""
         try:
             return self.store.load()
@@ -85,11 +92,11 @@ class RollingDeployments:
                 raise
             return self.last_resort(str(error))
 
-    def known(self, services: Services) -> State:
+    def known(self, services: Services) -> GuardState:
         """Read the state, with the images of every version. ``services``: with their tasks."""
         return self.resolved(self.state()).with_good_versions(services)
 
-    def resolved(self, state: State) -> State:
+    def resolved(self, state: GuardState) -> GuardState:
         """Return the state with what the revisions say of the versions of an earlier release."""
 
         def read(version: Version) -> Version:
@@ -115,11 +122,11 @@ class RollingDeployments:
         now = self.clock.now()
         return self.state().with_unlock_tags(self.fleet.services(), now).unlocked(now)
 
-    def newest(self) -> Record | None:
+    def newest(self) -> DeploymentRecord | None:
         """Return the record that began last."""
         return self.state().record
 
-    def find(self, deployment: str) -> Record | None:
+    def find(self, deployment: str) -> DeploymentRecord | None:
         """Return the record with this id, or of this rollback."""
         wanted = deployment.removesuffix(BACK)
         newest = self.newest()
@@ -129,11 +136,16 @@ class RollingDeployments:
         """Return a deployment or rollback by its id. One that has no record yet is running."""
         record = None if deployment.startswith(UNFOLLOWED) else self.find(deployment)
         if record is None:
-            return Deployment(deployment, Progress.RUNNING)
+            return Deployment(deployment, DeploymentStatus.RUNNING)
         if not deployment.endswith(BACK):
             return record.deployment()
-        ends = {Status.ROLLING_BACK: Progress.RUNNING, Status.ROLLED_BACK: Progress.SUCCEEDED}
-        return Deployment(deployment, ends.get(record.status, Progress.FAILED), undoes=record.id)
+        ends = {
+            RecordStatus.ROLLING_BACK: DeploymentStatus.RUNNING,
+            RecordStatus.ROLLED_BACK: DeploymentStatus.SUCCEEDED,
+        }
+        return Deployment(
+            deployment, ends.get(record.status, DeploymentStatus.FAILED), undoes=record.id
+        )
 
     brief = describe
 
@@ -143,7 +155,7 @@ class RollingDeployments:
         state = self.state()
         record = state.record
         if record and record.is_open:
-            return record.id + (BACK if record.status is Status.ROLLING_BACK else "")
+            return record.id + (BACK if record.status is RecordStatus.ROLLING_BACK else "")
         good = tuple(
             state.good[service.name].deployment
             for service in services
@@ -169,11 +181,13 @@ class RollingDeployments:
     def ended_well(self) -> Iterator[Deployed]:
         """Yield the successful deployments, whoever started them, newest first."""
         for record in self.store.records(self.state()):
-            if record.status is Status.SUCCEEDED:
-                mark = record.mark
-                yield Deployed(mark.revision, mark.over, mark.irreversible, mark.was)
+            if record.status is RecordStatus.SUCCEEDED:
+                mark = record.metadata
+                yield Deployed(
+                    mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest
+                )
 
-    def execution_of(self, record: Record) -> LastExecution:
+    def execution_of(self, record: DeploymentRecord) -> LastExecution:
         """Find the execution of a deployment."""
         return self.executor.ports.sequence(Machine.DEPLOY).find(
             lambda arn: id_for(arn) == record.id
@@ -184,7 +198,7 @@ class RollingDeployments:
         services: Services,
         revisions: Mapping[str, str],
         image: str = "",
-        last: Record | None = None,
+        last: DeploymentRecord | None = None,
     ) -> list[str]:
         """Return why the services cannot be deployed one node at a time. ``revisions``: service →
         ARN of what it would run, as far as that is known. ``image``: the first service would get a
@@ -218,7 +232,7 @@ class RollingDeployments:
 
     # Change
 
-    def situation(self, services: Services, image_gone: str = "") -> Situation:
+    def situation(self, services: Services, image_gone: str = "") -> TransitionContext:
         """Collect the services, the time and the settings that ``advance`` needs."""
         return limits_of(self.settings).situation(services, self.clock.now(), image_gone)
 
@@ -231,7 +245,7 @@ class RollingDeployments:
         while the table does not answer. Otherwise it raises ``Transient``."""
         for _ in range(_TRIES):
             stored = self._load_state(kept)
-            state = self.resolved(kept.over(stored) if kept else stored or State())
+            state = self.resolved(kept.over(stored) if kept else stored or GuardState())
             services = self.fleet.survey()
             outcome = self.outcome(state, event, services)
             if applied := self.executor.save(Save(outcome.state, over=stored), must=kept is None):
@@ -259,7 +273,7 @@ class RollingDeployments:
             if service.primary.id == outcome.state.good[service.name].deployment
         )
 
-    def outcome(self, state: State, event: Event, services: Services) -> Outcome:
+    def outcome(self, state: GuardState, event: Event, services: Services) -> Outcome:
         """Return what would follow from an event. The registry is asked only for a rollback, and
         for a version that looks like the last bad one."""
         outcome = advance(state, event, self.situation(services))
@@ -272,7 +286,7 @@ class RollingDeployments:
             return advance(state, event, self.situation(services, gone))
         return outcome
 
-    def _load_state(self, kept: Cache | None) -> State | None:
+    def _load_state(self, kept: Cache | None) -> GuardState | None:
         """Read the state; ``None``: the table does not answer, and the cache must do."""
         if kept and self.clock.now() < kept.read_at:
             return None
@@ -302,7 +316,7 @@ class RollingDeployments:
                 refusals.append(refusal)
         raise refusals[0]
 
-    def _roll_back(self, applied: Applied, record: Record, services: Services) -> Applied:
+    def _roll_back(self, applied: Applied, record: DeploymentRecord, services: Services) -> Applied:
         """Send every service back that heads for another version. Idempotent. If ECS refuses that
         for one, the others still go back."""
         targets = {}
@@ -322,7 +336,7 @@ class RollingDeployments:
             except DeploymentRefused as refusal:
                 refusals.append(refusal)
                 continue
-            if isinstance(target, Target):
+            if isinstance(target, EcsDeploymentRef):
                 targets[service.name] = target
         if targets:
             read_at = float("inf") if applied.unsaved else 0.0  # it has just not answered

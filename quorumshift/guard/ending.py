@@ -7,17 +7,17 @@ import contextlib
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import DeploymentHeld, Transient
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import endings
 from quorumshift.guard.decisions.endings import Left
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import StopBuild
-from quorumshift.guard.model.carried import last_cache, pack
-from quorumshift.guard.model.memory import Poll
-from quorumshift.guard.model.record import Record, Status, id_for
+from quorumshift.guard.model.payload_compaction import last_cache, pack
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, id_for
 from quorumshift.guard.starting import record_request
 from quorumshift.guard.views.messages import GuardMessages, left_text, nodes_text, sender_of
 from quorumshift.usecases.retries import send_final_notification
@@ -28,16 +28,16 @@ _STOPPED = {"wasRunning": False, "progress": "stopped"}
 def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
     """Roll back what we may roll back. Raises ``DeploymentHeld`` if nothing goes back."""
     own = data.deployment.id
-    last = data.optional(Poll, "observation")
+    last = data.optional(PollState, "observation")
     if last and last.deployment.replaced_by:
         return dict(_STOPPED)
     cache = last_cache(data.data)
     applied = deployments.apply(endings.event_after_polls(data, last), cache)
     if (record := applied.state.record) is None:
         raise DeploymentHeld(f"cannot read the record for deployment {own}")
-    if record.id != own or record.status is Status.SUPERSEDED:
+    if record.id != own or record.status is RecordStatus.SUPERSEDED:
         return dict(_STOPPED)
-    if record.status is Status.HELD:
+    if record.status is RecordStatus.HELD:
         gone = (
             f". The deployment was withdrawn from {and_list(applied.withdrawn)}"
             if applied.withdrawn
@@ -45,7 +45,7 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
         )
         raise DeploymentHeld(f"Deployment {own} cannot continue: {record.message}{gone}")
     cache = cache and replace(applied.kept_in(cache), tasks={}, counts={})
-    had_ended = (last and last.deployment.undone_by) or record.status is Status.SUCCEEDED
+    had_ended = (last and last.deployment.undone_by) or record.status is RecordStatus.SUCCEEDED
     return {
         "wasRunning": not had_ended,
         "progress": record.deployment().progress.value,
@@ -54,7 +54,7 @@ def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[
     }
 
 
-def hold_if_stuck(deployments: RollingDeployments, poll: Poll) -> None:
+def hold_if_stuck(deployments: RollingDeployments, poll: PollState) -> None:
     """Hold a rollback that cannot go on, and raise ``DeploymentHeld`` or ``RollbackFailed``."""
     if end := endings.end_of_rollback(poll):
         event, error = end
@@ -62,12 +62,14 @@ def hold_if_stuck(deployments: RollingDeployments, poll: Poll) -> None:
         raise error
 
 
-def leave_safe(deployments: RollingDeployments, data: DeployState) -> tuple[Left, Record | None]:
+def leave_safe(
+    deployments: RollingDeployments, data: DeployState
+) -> tuple[Left, DeploymentRecord | None]:
     """Roll back or hold what a failed execution has left open. Also returns its record."""
     own = id_for(data.execution.id)
     if endings.has_been_held(data):
         with contextlib.suppress(Transient):
-            if (record := deployments.find(own)) and record.status is Status.HELD:
+            if (record := deployments.find(own)) and record.status is RecordStatus.HELD:
                 return Left.HELD, record
         return Left.HELD, None
     cache = last_cache(data.data)

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 from botocore.exceptions import ClientError
 
 from quorumshift.config.settings import Settings
-from quorumshift.domain.deployment.marks import build_mark
+from quorumshift.domain.deployment.metadata import hash_execution_id
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
-from quorumshift.domain.observing import REFUSAL
+from quorumshift.domain.observe_only_text import REFUSAL
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord
 from quorumshift.guard.aws import alerts
 from quorumshift.guard.aws.action_log import ActionLog
@@ -50,10 +50,10 @@ from quorumshift.guard.model.actions import (
     TakeStep,
 )
 from quorumshift.guard.model.cache import Applied
+from quorumshift.guard.model.duty_result import Save
 from quorumshift.guard.model.journals import Journal
 from quorumshift.guard.model.notifications import Notify, Publish, UnlockChanged
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.plan import Save
 from quorumshift.guard.ports import Ports
 from quorumshift.ports.system import Clock
 
@@ -181,7 +181,7 @@ class Executor:
                 ports.snapshots.store.delete(location)
                 return location
             case StopBuild(execution):
-                return ports.builds.stop(build_mark(execution))
+                return ports.builds.stop(hash_execution_id(execution))
             case Append(journal, value):
                 self.store.named(journal).write(value)
             case Rewrite(journal, values):

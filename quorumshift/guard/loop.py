@@ -23,9 +23,9 @@ from quorumshift.guard.decisions import pacing, results, routines
 from quorumshift.guard.decisions.routines import Routine
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import Action
+from quorumshift.guard.model.duty_result import Duty, DutyResult, LoopControl, Save
 from quorumshift.guard.model.events import Event
-from quorumshift.guard.model.knowledge import Knowledge, Unread
-from quorumshift.guard.model.plan import Duty, Plan, Save, Then
+from quorumshift.guard.model.loop_context import InputNotLoaded, LoopContext
 from quorumshift.guard.observer import Observer
 
 
@@ -33,7 +33,7 @@ class Loop:
     """Runs the routine of one invocation."""
 
     def __init__(
-        self, observer: Observer, deployments: RollingDeployments, known: Knowledge
+        self, observer: Observer, deployments: RollingDeployments, known: LoopContext
     ) -> None:
         self._observer = observer
         self._deployments = deployments
@@ -41,7 +41,7 @@ class Loop:
         self._clock = deployments.clock
         self._known = known
 
-    def run(self, routine: Routine) -> Knowledge:
+    def run(self, routine: Routine) -> LoopContext:
         """Do rounds for as long as the routine asks for them. Returns what is known in the end."""
         while True:
             poll = self._known.poll
@@ -57,27 +57,27 @@ class Loop:
                 if known is None:
                     raise
                 then = self._cycle(routine.duties[-1])
-            if then is not Then.NEXT_ROUND:
+            if then is not LoopControl.NEXT_ROUND:
                 return self._known
             self._known = self._known.next_round()
 
-    def _round(self, duties: Sequence[Duty]) -> Then:
+    def _round(self, duties: Sequence[Duty]) -> LoopControl:
         """Do the duties in their order, until one ends the round."""
         for duty in duties:
             then = self._cycle(duty)
-            while then is Then.SAME_DUTY:
+            while then is LoopControl.SAME_DUTY:
                 then = self._cycle(duty)
-            if then is Then.LAST_DUTY:
+            if then is LoopControl.LAST_DUTY:
                 return self._cycle(duties[-1])
-            if then is not Then.NEXT_DUTY:
+            if then is not LoopControl.NEXT_DUTY:
                 return then
-        return Then.RETURN
+        return LoopControl.RETURN
 
-    def _cycle(self, duty: Duty) -> Then:
+    def _cycle(self, duty: Duty) -> LoopControl:
         """Observe what a duty needs, let it decide, save its change, and execute its actions."""
         plan = self._observe_and_decide(duty)
         if plan is None:
-            return Then.NEXT_DUTY
+            return LoopControl.NEXT_DUTY
         self._known = plan.known
         if plan.change:
             self._save(plan.change)
@@ -95,14 +95,14 @@ class Loop:
             self._executor.log.flush()
         self._clock.sleep(max(0.0, until - self._clock.now()))
 
-    def _observe_and_decide(self, duty: Duty) -> Plan | None:
+    def _observe_and_decide(self, duty: Duty) -> DutyResult | None:
         """Ask the duty, and read what it lacks, until it answers."""
         while True:
             if (now := self._clock.now()) != self._known.now:
                 self._known = replace(self._known, now=now)
             try:
                 return duty(self._known)
-            except Unread as unread:
+            except InputNotLoaded as unread:
                 name = unread.name
             self._known = self._observer.read(name, self._known)
 
@@ -116,7 +116,7 @@ class Loop:
 
     def _execute(self, actions: Sequence[Action]) -> None:
         """Do the actions, up to the first that fails."""
-        observation = self._known.readings.get(Knowledge.observation.name)
+        observation = self._known.inputs.get(LoopContext.observation.name)
         for action in actions:
             result = self._executor.execute(action, observation)
             self._known = results.after_action(self._known, action, result)

@@ -1,4 +1,4 @@
-"""Does all reads of the loop. Each reading of ``Knowledge`` has a method of the same name here.
+"""Does all reads of the loop. Each reading of ``LoopContext`` has a method of the same name here.
 
 A method that needs another reading asks for it before it calls AWS, because it is then run again.
 """
@@ -13,7 +13,7 @@ from quorumshift import registry
 from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.recovery.periodic import RENEW_BELOW
@@ -26,19 +26,25 @@ from quorumshift.guard.decisions.identity import outsiders, recognised, sparing
 from quorumshift.guard.decisions.revisions import newly_updated
 from quorumshift.guard.decisions.rules import row_of
 from quorumshift.guard.deployments import RollingDeployments
-from quorumshift.guard.fitness import limits_of, read_storage
 from quorumshift.guard.model.actions import Machine
-from quorumshift.guard.model.alerts import Trouble
+from quorumshift.guard.model.alerts import OpenAlert
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, Told
-from quorumshift.guard.model.knowledge import Invocation, Knowledge, OldLocks, Polled, Unread
-from quorumshift.guard.model.memory import Poll
+from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, SentAlert
+from quorumshift.guard.model.loop_context import (
+    InputNotLoaded,
+    Invocation,
+    LoopContext,
+    OldLocks,
+    Polled,
+)
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.record import Record
-from quorumshift.guard.model.services import Services, unsettled
-from quorumshift.guard.model.sightings import Sightings
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.observe_only_state import ObserveOnlyState
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import DeploymentRecord
+from quorumshift.guard.model.services import Services, find_unfinished_deployments
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.ports import Ports
+from quorumshift.guard.service_requirements import limits_of, read_storage
 from quorumshift.ports.tasks import Roster
 
 
@@ -56,7 +62,7 @@ class Observer:
         self._listings: Listings = {}
         self._alarms_at = 0.0
 
-    def begin(self, invocation: Invocation) -> Knowledge:
+    def begin(self, invocation: Invocation) -> LoopContext:
         """Return what is known before the first read."""
         ports = self._ports
         limits = limits_of(
@@ -64,128 +70,129 @@ class Observer:
             compares=ports.observer.compares,
             promotes=ports.dialect.automatic_promotion,
         )
-        return Knowledge(
+        return LoopContext(
             limits, self._settings.policy, invocation, invocation.began, invocation.first
         )
 
-    def read(self, name: str, known: Knowledge) -> Knowledge:
+    def read(self, name: str, known: LoopContext) -> LoopContext:
         """Return the knowledge with this reading, and with those that it needs."""
         while True:
             try:
-                return known.with_reading(getattr(Knowledge, name), getattr(self, name)(known))
-            except Unread as unread:
+                return known.with_input(getattr(LoopContext, name), getattr(self, name)(known))
+            except InputNotLoaded as unread:
                 needed = unread.name
             known = self.read(needed, known)
 
     # The table
 
-    def stored(self, known: Knowledge) -> State:
+    def stored(self, known: LoopContext) -> GuardState:
         """Read the state as it is stored. The first read takes in what an older release wrote."""
         state = self._store.load(migrates=not self._has_migrated)
         self._has_migrated = True
         return state
 
-    def state(self, known: Knowledge) -> State:
+    def state(self, known: LoopContext) -> GuardState:
         """Complete the stored state with what the revisions say of its versions."""
         return self._deployments.resolved(known.stored)
 
-    def newest_state(self, known: Knowledge) -> State:
+    def newest_state(self, known: LoopContext) -> GuardState:
         """Read the state once more."""
         return self._deployments.resolved(self._store.load())
 
-    def identity(self, known: Knowledge) -> Identity | None:
+    def identity(self, known: LoopContext) -> Identity | None:
         """Read which cluster is guarded."""
         return self._store.identity.read()
 
-    def reported_health(self, known: Knowledge) -> Reported | None:
+    def reported_health(self, known: LoopContext) -> Reported | None:
         """Read what the last scheduled run saw and said."""
         return self._store.named(Journal.HEALTH).read()
 
-    def reported_outages(self, known: Knowledge) -> tuple[Told, ...]:
+    def reported_outages(self, known: LoopContext) -> tuple[SentAlert, ...]:
         """Read which outages were reported, and when."""
         return tuple(self._store.named(Journal.OUTAGES).newest_first())
 
-    def reported_gaps(self, known: Knowledge) -> tuple[Told, ...]:
+    def reported_gaps(self, known: LoopContext) -> tuple[SentAlert, ...]:
         """Read which gaps were reported, and when."""
         return tuple(self._store.named(Journal.GAPS).newest_first())
 
-    def troubles(self, known: Knowledge) -> tuple[Trouble, ...]:
+    def troubles(self, known: LoopContext) -> tuple[OpenAlert, ...]:
         """Read which troubles were reported, and have had no all-clear."""
         return alerts.open_troubles(self._store)
 
-    def done_after(self, known: Knowledge) -> str | None:
+    def done_after(self, known: LoopContext) -> str | None:
         """Read after which ending of a deployment ``done`` was last sent."""
         return self._store.named(Journal.DONE).read()
 
-    def emptied_at(self, known: Knowledge) -> float | None:
+    def emptied_at(self, known: LoopContext) -> float | None:
         """Read when the cluster was last seen scaled to zero."""
         return self._store.named(Journal.EMPTIED).read()
 
-    def sightings(self, known: Knowledge) -> Sightings | None:
+    def sightings(self, known: LoopContext) -> ObserveOnlyState | None:
         """Read what the guard has seen while it only observed."""
         return self._store.named(Journal.SIGHTINGS).read()
 
-    def backup(self, known: Knowledge) -> Backup:
+    def backup(self, known: LoopContext) -> Backup:
         """Read the last daily snapshot."""
         return self._store.named(Journal.BACKUP).read() or Backup()
 
-    def reported_backups(self, known: Knowledge) -> tuple[Told, ...]:
+    def reported_backups(self, known: LoopContext) -> tuple[SentAlert, ...]:
         """Read when it was found or reported missing."""
         return tuple(self._store.named(Journal.NO_BACKUP).newest_first())
 
-    def older_stop(self, known: Knowledge) -> bool:
+    def older_stop(self, known: LoopContext) -> bool:
         """Read whether a command of an older release has stopped the execution's deployment."""
         cache = known.poll.cache
         return cache is not None and older_commands.has_stopped(self._store, cache.record)
 
-    def older_acceptance(self, known: Knowledge) -> bool:
+    def older_acceptance(self, known: LoopContext) -> bool:
         """Read whether such a command has accepted another cluster."""
         return older_commands.has_accepted_cluster(self._store)
 
     # The executions, and AWS's maintenance
 
-    def last_deploy(self, known: Knowledge) -> LastExecution:
+    def last_deploy(self, known: LoopContext) -> LastExecution:
         """Read the newest execution of ``deploy``."""
         return self._ports.sequence(Machine.DEPLOY).last()
 
-    def running_deploy(self, known: Knowledge) -> LastExecution:
+    def running_deploy(self, known: LoopContext) -> LastExecution:
         """Read the newest execution of ``deploy`` that runs."""
         return self._ports.sequence(Machine.DEPLOY).last("RUNNING")
 
-    def owner(self, known: Knowledge) -> LastExecution:
+    def owner(self, known: LoopContext) -> LastExecution:
         """Read the execution of the newest deployment."""
         record = known.observation.record
         return self._deployments.execution_of(record) if record else LastExecution()
 
-    def last_repair(self, known: Knowledge) -> LastExecution:
+    def last_repair(self, known: LoopContext) -> LastExecution:
         """Read the newest repair or watch."""
         return self._ports.sequence(Machine.REPAIR).last()
 
-    def running_repair(self, known: Knowledge) -> LastExecution:
+    def running_repair(self, known: LoopContext) -> LastExecution:
         """Read the newest repair or watch that runs."""
         return self._ports.sequence(Machine.REPAIR).last("RUNNING")
 
-    def maintenance(self, known: Knowledge) -> tuple[DuePlan, LastExecution]:
+    def maintenance(self, known: LoopContext) -> tuple[DuePlan, LastExecution]:
         """Read which nodes AWS is going to stop, and the execution that a restart would follow."""
         observation = known.observation
         return self._ports.maintainer.plan(
             observation.facts,
-            busy=bool(unsettled(observation.services)) or observation.state.has_open_deployment,
+            busy=bool(find_unfinished_deployments(observation.services))
+            or observation.state.has_open_deployment,
             held=observation.held is not None,
             failing=observation.state.has_failed_late,
         )
 
-    def urgent_maintenance(self, known: Knowledge) -> str:
+    def urgent_maintenance(self, known: LoopContext) -> str:
         """Read which of those nodes cannot wait for a hold any longer."""
         return self._ports.maintainer.why_hold_must_end()
 
     # The services and the nodes
 
-    def services(self, known: Knowledge) -> Services:
+    def services(self, known: LoopContext) -> Services:
         """Read the services with their tasks, and ask no node."""
         return self._fleet.survey()
 
-    def old_locks(self, known: Knowledge) -> OldLocks:
+    def old_locks(self, known: LoopContext) -> OldLocks:
         """Read which locks are due for renewal. No service stands in another's way."""
         tasks = {}
         errors = []
@@ -198,12 +205,12 @@ class Observer:
                 errors.append(str(error))
         return OldLocks(tasks, tuple(errors))
 
-    def image_gone(self, known: Knowledge) -> str:
+    def image_gone(self, known: LoopContext) -> str:
         """Ask the registry which image of the good version it has lost."""
         record = known.observation.record
         return self._deployments.pinner.why_gone(record.versions) if record else ""
 
-    def observation(self, known: Knowledge) -> Observation:
+    def observation(self, known: LoopContext) -> Observation:
         """Read everything for one decision without an execution."""
         state = known.state
         identity = known.identity  # before the nodes are asked, or their log could look shorter
@@ -213,14 +220,14 @@ class Observer:
             known, state, identity or Identity(), services, listings, missing=missing
         )
 
-    def second_observation(self, known: Knowledge) -> Observation:
+    def second_observation(self, known: LoopContext) -> Observation:
         """Read the same again, to confirm what the first observation has shown."""
         return self.observation(known)
 
     def _ask_nodes(
         self,
-        known: Knowledge,
-        state: State,
+        known: LoopContext,
+        state: GuardState,
         identity: Identity,
         services: Services,
         listings: Listings,
@@ -255,7 +262,7 @@ class Observer:
             outsiders=outside,
         )
 
-    def _mark_tasks(self, roster: Roster, services: Services, state: State) -> Roster:
+    def _mark_tasks(self, roster: Roster, services: Services, state: GuardState) -> Roster:
         """Add which tasks are replacements, and how each task's storage is going to change."""
         storage = {
             revision: read_storage(self._settings, self._fleet.definition(revision))
@@ -267,7 +274,7 @@ class Observer:
 
     # A poll
 
-    def polled(self, known: Knowledge) -> Polled:
+    def polled(self, known: LoopContext) -> Polled:
         """Read everything for one decision of an execution, as far as its cache does not have
         it."""
         last = known.poll
@@ -291,7 +298,7 @@ class Observer:
         later = state.record.id if state.record and state.record.id != cache.record.id else ""
         if later:
             stored = None
-            state = State.of(cache.record)
+            state = GuardState.of(cache.record)
         alarms = self._read_alarms(last, cache.record, is_thorough=is_thorough)
         unfit = self._why_unfit(last, cache.record, services)
         observation = self._ask_nodes(
@@ -301,8 +308,8 @@ class Observer:
         return Polled(observation, stored, state, cache, is_thorough)
 
     def _read_table(
-        self, known: Knowledge, *, is_thorough: bool
-    ) -> tuple[State | None, Cache, tuple[HookResult, ...]]:
+        self, known: LoopContext, *, is_thorough: bool
+    ) -> tuple[GuardState | None, Cache, tuple[HookResult, ...]]:
         """Return the stored state, the cache, and the answers to checks and approvals. If the table
         does not answer there is no state, and the deployment goes on by what ECS shows."""
         last = known.poll
@@ -327,13 +334,13 @@ class Observer:
                 raise
             return None, pacing.without_table(cache, self._clock.now()), ()
 
-    def _record_of(self, deployment: str) -> Record:
+    def _record_of(self, deployment: str) -> DeploymentRecord:
         """Read the record of a deployment. Raises ``Transient``."""
         if record := self._deployments.find(deployment):
             return record
         raise Transient(f"deployment {deployment} was not found in the guard's DynamoDB table")
 
-    def _read_answers(self, last: Poll, *, is_thorough: bool) -> tuple[HookResult, ...]:
+    def _read_answers(self, last: PollState, *, is_thorough: bool) -> tuple[HookResult, ...]:
         """Read the deployment's evidence. An older command writes its approval only to the log."""
         if last.rule is Rule.APPROVAL:
             return self._store.evidence.read(last.deployment.id)
@@ -341,17 +348,19 @@ class Observer:
             return self._store.evidence.stored(last.deployment.id)
         return ()
 
-    def _read_alarms(self, last: Poll, record: Record, *, is_thorough: bool) -> tuple[Alarm, ...]:
+    def _read_alarms(
+        self, last: PollState, record: DeploymentRecord, *, is_thorough: bool
+    ) -> tuple[Alarm, ...]:
         """Read the alarms that guard the deployment. ``DescribeAlarms`` allows 9 calls a second,
         and no alarm's period is under ten, so a poll that only waits reads them less often."""
-        if record.rolls_back or record.ungated:
+        if record.rolls_back or record.ignores_alarms_and_freeze:
             return ()
         if not is_thorough and self._clock.now() - self._alarms_at < pacing.IDLE:
             return last.alarms
         self._alarms_at = self._clock.now()
         return self._ports.alarms.describe()
 
-    def _why_unfit(self, last: Poll, record: Record, services: Services) -> str:
+    def _why_unfit(self, last: PollState, record: DeploymentRecord, services: Services) -> str:
         """Say why a service that a tool has just updated cannot be deployed."""
         updated = newly_updated(last, record, services)
         revisions = {service.name: service.primary.revision for service in updated}

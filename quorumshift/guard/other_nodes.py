@@ -16,7 +16,7 @@ from quorumshift.guard.aws.images import without_pins
 from quorumshift.guard.decisions.edits import Definition, OwnSetting, merged
 from quorumshift.guard.model.actions import RegisterContents
 from quorumshift.guard.model.services import Services, primary_revisions
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
@@ -34,7 +34,7 @@ class OtherNodes:
     def __init__(
         self,
         definitions: Callable[[str], EcsTaskDefinitions],
-        state: State,
+        state: GuardState,
         services: Services,
         new: Definition,
     ) -> None:

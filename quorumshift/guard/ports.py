@@ -11,10 +11,10 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import AlarmReader, ExecutionSequence
     from quorumshift.ports.system import Topic
     from quorumshift.usecases.bootstrap import Bootstrapper
+    from quorumshift.usecases.custom_checks import OwnChecks
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.own_checks import OwnChecks
     from quorumshift.usecases.reconciling import NodeReplacer
     from quorumshift.usecases.recovering import Snapshots
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, cast
 
 from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
-from quorumshift.domain.deployment.marks import make_room as preempted_by
+from quorumshift.domain.deployment.metadata import build_preemption_record as preempted_by
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.guard.aws.fleet import NamedAlarms
@@ -16,11 +16,11 @@ from quorumshift.guard.decisions import endings, requests, revisions, snapshots
 from quorumshift.guard.deployments import RollingDeployments
 from quorumshift.guard.model.actions import AddEvidence, Deploy, RegisterVersion
 from quorumshift.guard.model.cache import Applied, Cache
-from quorumshift.guard.model.carried import pack
 from quorumshift.guard.model.events import Orphaned, Stopped, Updated
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import Record, id_for
-from quorumshift.guard.model.services import Services, Target, primary_revisions
+from quorumshift.guard.model.payload_compaction import pack
+from quorumshift.guard.model.record import DeploymentRecord, id_for
+from quorumshift.guard.model.services import EcsDeploymentRef, Services, primary_revisions
 from quorumshift.usecases.starting import Preemption, PreemptionDecision
 
 
@@ -51,7 +51,9 @@ def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
     )
 
 
-def _event_to_preempt(deployments: RollingDeployments, record: Record) -> Orphaned | Stopped | None:
+def _event_to_preempt(
+    deployments: RollingDeployments, record: DeploymentRecord
+) -> Orphaned | Stopped | None:
     """Look up the execution of an open deployment, and return what gets it out of the way."""
     return endings.event_to_preempt(
         record, deployments.execution_of(record), deployments.clock.now()
@@ -96,14 +98,14 @@ def _update_services(
     deployments: RollingDeployments,
     data: DeployState,
     services: Services,
-    planned: Mapping[str, Deploy | Target],
+    planned: Mapping[str, Deploy | EcsDeploymentRef],
 ) -> Updated:
     """Start the planned deployments. Only a rollback may leave out a setting that ECS rejects."""
     running = primary_revisions(services)
-    targets: dict[str, Target] = {}
+    targets: dict[str, EcsDeploymentRef] = {}
     omitted: dict[str, tuple[str, ...]] = {}
     for name, todo in planned.items():
-        if isinstance(todo, Target):
+        if isinstance(todo, EcsDeploymentRef):
             targets[name] = todo
         elif data.revision.setups:
             differs = todo.revision != running[name]
@@ -143,7 +145,7 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     if not (record := applied.state.record) or record.id != own:
         raise DeploymentActive("a later deployment superseded this one")
     watched = cast(NamedAlarms, executor.ports.alarms).names
-    ignored = [name for name in watched if name in record.excused]
+    ignored = [name for name in watched if name in record.ignored_alarms_and_tasks]
     return {
         "id": own,
         **({"ignoredAlarms": ignored} if data.request.ignore_firing_alarms else {}),

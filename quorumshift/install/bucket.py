@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.config import Environment
 
 _ABSENT = ("404", "NoSuchBucket")
@@ -36,10 +36,10 @@ class PackageBucket:
         """What it holds; ``None``: it does not exist."""
         tokens = ("NextContinuationToken", "ContinuationToken")
         try:
-            found = every(self._s3.list_objects_v2, "Contents", *tokens, True, **self._ours)
+            found = paginate(self._s3.list_objects_v2, "Contents", *tokens, True, **self._ours)
             return {one["Key"] for one in found}
         except ClientError as error:
-            if code(error) in _ABSENT:
+            if aws_error_code(error) in _ABSENT:
                 return None
             raise
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from quorumshift.report.wrapping import folded
+from quorumshift.report.wrapping import wrap_with_prefix
 
 
 class Action(StrEnum):
@@ -82,5 +82,5 @@ def changes_text(
             if action in (Action.REPLACE, Action.REMOVE) and not whole:
                 words = [f"{one.resource} ({one.type})" for one in some]
             if some:
-                lines += folded(f"  {action:<8} ", ", ".join(words), width)
+                lines += wrap_with_prefix(f"  {action:<8} ", ", ".join(words), width)
     return "\n".join(lines)

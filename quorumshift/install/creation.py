@@ -10,7 +10,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.text import and_list
 from quorumshift.install.assembly import Stack
 from quorumshift.install.changes import Obstacle
@@ -112,7 +112,7 @@ def _find_log_groups(logs: Any, names: Sequence[str]) -> list[str]:
     existing = {
         group["logGroupName"]
         for prefix in {name.partition("-")[0] for name in names}
-        for group in every(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)
+        for group in paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)
     }
     return sorted(existing.intersection(names))
 
@@ -149,5 +149,5 @@ def ignore_missing() -> Iterator[None]:
     try:
         yield
     except ClientError as error:
-        if code(error) not in _NOT_FOUND:
+        if aws_error_code(error) not in _NOT_FOUND:
             raise

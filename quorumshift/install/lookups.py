@@ -8,10 +8,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every
+from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.config import Configuration
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.install import key
+from quorumshift.install import kms_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +32,14 @@ def of_stack(cloudformation: Any, stack: str) -> LookedUp:
     """Read the key of a guard, if that is installed."""
     listing = cloudformation.list_stack_resources
     try:
-        resources = list(every(listing, "StackResourceSummaries", "NextToken", StackName=stack))
+        resources = list(paginate(listing, "StackResourceSummaries", "NextToken", StackName=stack))
     except ClientError as error:
-        if code(error) == "ValidationError":  # which means that there is none
+        if aws_error_code(error) == "ValidationError":  # which means that there is none
             return LookedUp()
         raise
-    ids = (each.get("PhysicalResourceId") for each in resources if each["ResourceType"] == key.TYPE)
+    ids = (
+        each.get("PhysicalResourceId") for each in resources if each["ResourceType"] == kms_key.TYPE
+    )
     return LookedUp(keys=tuple(filter(None, ids)))
 
 

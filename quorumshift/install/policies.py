@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group, guard_table
 from quorumshift.install.arns import GuardArns
-from quorumshift.install.key import MANAGE
+from quorumshift.install.kms_key import MANAGE
 from quorumshift.install.lookups import LookedUp
 from quorumshift.names import KEEP, RECONCILE, Names
 from quorumshift.states import OBSERVE

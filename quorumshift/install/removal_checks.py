@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.install.changes import Obstacle
 from quorumshift.install.creation import ignore_missing
 from quorumshift.install.service_stacks import DELETION_PROTECTION, LOAD_BALANCER, ServiceStacks
@@ -44,7 +44,7 @@ def _check_other_services(
     CloudFormation would delete their NAT gateways and listeners without complaint."""
     if not resource_ids:
         return
-    for stack in every(cloudformation.describe_stacks, "Stacks", "NextToken"):
+    for stack in paginate(cloudformation.describe_stacks, "Stacks", "NextToken"):
         name = stack["StackName"]
         if installed.find(name) or not _OUR_DESCRIPTION.match(stack.get("Description", "")):
             continue

@@ -8,7 +8,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as ecs_service
 from quorumshift.adapters.aws.guards import guard_in
 from quorumshift.config import Configuration
@@ -121,6 +121,6 @@ class ServiceStacks:
         try:
             return ecs_service.find(ecs, names.cluster, names.service, whole=True)
         except ClientError as error:
-            if code(error) == "ClusterNotFoundException":
+            if aws_error_code(error) == "ClusterNotFoundException":
                 return None
             raise

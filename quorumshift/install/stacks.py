@@ -11,7 +11,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.errors import QuorumshiftError, Transient
 from quorumshift.install.assembly import BUCKET, Json, Stack, packed
 from quorumshift.install.bucket import PackageBucket
@@ -111,7 +111,7 @@ class Stacks:
         try:
             (one,) = self._client.describe_stacks(StackName=name)["Stacks"]
         except ClientError as error:
-            if code(error) == "ValidationError":  # which means that there is none
+            if aws_error_code(error) == "ValidationError":  # which means that there is none
                 return None
             raise
         given = {each["ParameterKey"]: each["ParameterValue"] for each in one.get("Parameters", ())}
@@ -175,7 +175,7 @@ class Stacks:
             if any(words in why for words in _NO_CHANGES):
                 return None
             raise StackFailed(f"cannot update stack {stack.name}: {why}")
-        each = every(describe, "Changes", "NextToken", optional=True, ChangeSetName=id_)
+        each = paginate(describe, "Changes", "NextToken", optional=True, ChangeSetName=id_)
         return Prepared(
             stack, tuple(_change(stack.name, one["ResourceChange"]) for one in each), id_
         )
@@ -204,13 +204,13 @@ class Stacks:
     def resources(self, existing: Existing) -> tuple[ResourceChange, ...]:
         """List what a deletion would remove."""
         listing = self._client.list_stack_resources
-        found = every(listing, "StackResourceSummaries", "NextToken", StackName=existing.id)
+        found = paginate(listing, "StackResourceSummaries", "NextToken", StackName=existing.id)
         return tuple(_change(existing.name, {**one, "Action": "Remove"}) for one in found)
 
     def list_live_resources(self, existing: Existing) -> list[Json]:
         """Return the summaries of the resources that have been created, and not yet deleted."""
         listing = self._client.list_stack_resources
-        resources = every(listing, "StackResourceSummaries", "NextToken", StackName=existing.id)
+        resources = paginate(listing, "StackResourceSummaries", "NextToken", StackName=existing.id)
         return [
             resource
             for resource in resources
@@ -268,7 +268,9 @@ class Stacks:
 
     def _events(self, id_: str) -> Iterator[Json]:
         """The newest first."""
-        return every(self._client.describe_stack_events, "StackEvents", "NextToken", StackName=id_)
+        return paginate(
+            self._client.describe_stack_events, "StackEvents", "NextToken", StackName=id_
+        )
 
     def _last_event(self, id_: str) -> str:
         return next((str(one["EventId"]) for one in self._events(id_)), "")

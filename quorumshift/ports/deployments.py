@@ -10,7 +10,7 @@ from quorumshift.domain.last_execution import LastExecution
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import Colour
-    from quorumshift.domain.deployment.marks import Mark
+    from quorumshift.domain.deployment.metadata import DeploymentMetadata
     from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult, TrafficStep
     from quorumshift.domain.deployment.serving import Deployed
     from quorumshift.domain.last_execution import LastExecution
@@ -78,7 +78,7 @@ class DeploymentStarter(Protocol):
         task_definition: str,
         config: str,
         description: str,
-        mark: Mark,
+        mark: DeploymentMetadata,
         since: str,
         *,
         ignore_alarms: bool = False,

@@ -9,9 +9,9 @@ from quorumshift.domain.cluster.observation import RaftView, Task
 from quorumshift.domain.cluster.policy import Capabilities
 
 if TYPE_CHECKING:
-    from quorumshift.domain.cluster.copies import Comparison
+    from quorumshift.domain.cluster.replica_consistency import Comparison
     from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses
-    from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+    from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
 
 
 class RaftControl(Protocol):

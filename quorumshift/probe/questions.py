@@ -412,7 +412,7 @@ class Evidence:
 
 
 @dataclass(frozen=True, slots=True)
-class Left:
+class LeftoverResource:
     """A sandbox resource that could not be deleted.
 
     ``what``: its kind and name.

@@ -5,20 +5,20 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from quorumshift.doctor.checks import Checklist, Group, because, listed
+from quorumshift.doctor.checks import Checklist, Group, because, join_sorted
 from quorumshift.doctor.raft import check_health, check_healthy, check_nodes
-from quorumshift.domain.cluster.copies import Agreement
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     RaftMember,
     RaftRole,
     RaftView,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.domain.text import and_list
 from quorumshift.ports.raft import CheckedRaft
@@ -89,7 +89,7 @@ class RaftCheck:
                 because("the member list doesn't match the nodes that you passed"), *_OF_A_CLUSTER
             )
             return checks.group()
-        checks.ok(_MEMBERS, listed(one.address for one in view.members))
+        checks.ok(_MEMBERS, join_sorted(one.address for one in view.members))
         if self._api.gaps:
             self._unconfirmed(checks, view)
             return checks.group()
@@ -127,7 +127,7 @@ class RaftCheck:
         admitted and removed; empty: there is none."""
         checks = Checklist("what the nodes do")
         view = self._raft.observe(self._addresses)
-        usable = view.membership is Membership.CONFIRMED and not view.unsupported
+        usable = view.membership is MemberListSource.CONFIRMED and not view.unsupported
         if self._silent() or not usable or _odd_members(view, self._addresses):
             why = because("the cluster is unhealthy, so a change would be unsafe")
             why = because("this API can't change the membership safely") if self._api.gaps else why
@@ -150,7 +150,7 @@ class RaftCheck:
         agreed, leaders = _reported_leaders(view)
         fix = "wait for the election to finish; if it doesn't, check the nodes' logs"
         checks.require(agreed, "leader", leaders, fix)
-        voters = listed(one.address for one in view.members if one.role is RaftRole.VOTER)
+        voters = join_sorted(one.address for one in view.members if one.role is RaftRole.VOTER)
         seen = f"{voters} (not confirmed by a quorum)" if voters else " ".join(view.unknown)
         checks.require(
             bool(voters),
@@ -270,8 +270,8 @@ class RaftCheck:
                 f"the leader lists the node's ID as {member.raft_id!r}, but the node reports "
                 f"{report.raft_id!r}; the IDs must match"
             )
-        if report.complaint:
-            return f"{spare} {report.complaint}"
+        if report.unhealthy_reason:
+            return f"{spare} {report.unhealthy_reason}"
         leader = _leader(view)
         if report.leader != leader:
             return f"{spare} reports {report.leader!r} as the leader, but the leader is {leader!r}"
@@ -311,7 +311,7 @@ class RaftCheck:
     def _id_of(self, address: str) -> str:
         """The member's id in the leader's list, or ``NOBODY``. Raises ``Transient`` if unknown."""
         view = self._raft.observe(self._addresses)
-        if view.membership is not Membership.CONFIRMED:
+        if view.membership is not MemberListSource.CONFIRMED:
             raise Transient(" ".join(view.unknown))
         member = _at(view, address)
         return member.raft_id if member else NOBODY
@@ -342,7 +342,7 @@ class RaftCheck:
                 step()
                 said = _NOT_SHOWN
                 view = self._raft.observe([*self._addresses, *more])
-                if view.membership is not Membership.CONFIRMED:
+                if view.membership is not MemberListSource.CONFIRMED:
                     said = " ".join(view.unknown)
                 elif done(view):
                     return ""
@@ -383,13 +383,13 @@ def _odd_members(view: RaftView, addresses: Sequence[str]) -> tuple[str, str] | 
     """What is wrong between the members and the nodes that were named, and what to do."""
     if unnamed := [one.address for one in view.members if one.address not in addresses]:
         return (
-            f"the cluster has members that you didn't pass: {listed(unnamed)}",
+            f"the cluster has members that you didn't pass: {join_sorted(unnamed)}",
             "pass the URL of every node in the cluster",
         )
     at = [one.address for one in view.members]
     if shared := {one for one in at if at.count(one) > 1}:
         fix = "include the port in every node's URL, and remove any stale members from the cluster"
-        return f"several members share the address {listed(shared)}", fix
+        return f"several members share the address {join_sorted(shared)}", fix
     ids = {one.raft_id for one in view.members}
     for address, report in view.reports.items():
         if ids and report.leader not in (None, *ids):

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from quorumshift.probe.questions import Finding, Left, Question
-from quorumshift.report.wrapping import folded
+from quorumshift.probe.questions import Finding, LeftoverResource, Question
+from quorumshift.report.wrapping import wrap_with_prefix
 
 
 def questions_as_text(questions: Iterable[Question]) -> str:
     """Render each probe, why it matters, and what each result would mean."""
     pages = []
     for one in questions:
-        lines = [one.name, *folded("  ", one.asks), *folded("  why: ", one.matters)]
+        lines = [
+            one.name,
+            *wrap_with_prefix("  ", one.asks),
+            *wrap_with_prefix("  why: ", one.matters),
+        ]
         for answer in one.answers:
-            lines += folded(f"  {answer.value:<13} ", answer.means)
+            lines += wrap_with_prefix(f"  {answer.value:<13} ", answer.means)
         pages.append("\n".join(lines))
     return "\n\n".join(pages)
 
@@ -27,16 +31,18 @@ def finding_as_text(found: Finding) -> str:
         or "The deployment behaved in a way that this probe doesn't recognize. Timeline:"
     )
     seen = [
-        line for one in found.evidence for line in folded(f"  {one.seconds:>6.0f} s  ", one.text)
+        line
+        for one in found.evidence
+        for line in wrap_with_prefix(f"  {one.seconds:>6.0f} s  ", one.text)
     ]
-    return "\n".join([f"{found.question}: {answer}", *folded("  ", means), "", *seen])
+    return "\n".join([f"{found.question}: {answer}", *wrap_with_prefix("  ", means), "", *seen])
 
 
-def left_as_text(left: Sequence[Left]) -> str:
+def left_as_text(left: Sequence[LeftoverResource]) -> str:
     """List the resources that the operator must delete, each with a one-line command to copy."""
     lines = [
         "Some resources could not be deleted. Run these commands in order, in the same region:"
     ]
     for one in left:
-        lines += [*folded("", f"{one.what}: {one.why}"), f"  {one.command}"]
+        lines += [*wrap_with_prefix("", f"{one.what}: {one.why}"), f"  {one.command}"]
     return "\n".join(lines)

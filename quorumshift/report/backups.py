@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorumshift.domain.recovery.lone_restart import ManualRestore, SavedSnapshot
+from quorumshift.domain.recovery.quorum_recovery import ManualRestore, SavedSnapshot
 from quorumshift.domain.recovery.retention import DAY_SECONDS, last_before_losses, series_of
-from quorumshift.report.wrapping import folded
+from quorumshift.report.wrapping import wrap_with_prefix
 
 _MOST_NAMED = 3
 
@@ -105,12 +105,12 @@ def restore_page(restore: ManualRestore) -> str:
         "Restoring it discards everything written since then.",
     ]
     for caution in restore.cautions:
-        lines += folded("CAUTION: ", caution)
+        lines += wrap_with_prefix("CAUTION: ", caution)
     if not restore.steps:
-        lines += folded(
+        lines += wrap_with_prefix(
             "", f"If data was lost, add --snapshot {snapshot.location} to see the restore steps."
         )
     for number, step in enumerate(restore.steps, 1):
-        lines += ["", *folded(f"{number}. ", step.text)]
+        lines += ["", *wrap_with_prefix(f"{number}. ", step.text)]
         lines += [f"     {command}" for command in step.commands]
     return "\n".join(lines)

@@ -7,13 +7,14 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
-from quorumshift.domain.data import table
 from quorumshift.domain.deployment.step_task import format_stop_command
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import pass_or_fail
-from quorumshift.report.reading import (
+from quorumshift.report.execution_data import (
     Document,
     alarm_remark,
     alarms,
+    arn_suffix,
     build_line,
     checks,
     cluster_line,
@@ -24,7 +25,6 @@ from quorumshift.report.reading import (
     phase_text,
     ruled,
     sentence,
-    short,
     stages,
     steps,
     texts,
@@ -72,17 +72,19 @@ def _all(document: Document) -> Iterator[Finding]:
     for check in checks(document):
         text = f"{check['name']}: {pass_or_fail(check['passed'])}. {check['reason']}"
         yield Finding(view.check, f"hook {check['name']}", text, dict(check))
-    waits = table(table(document, "observation"), "analysis").get("waits")
+    waits = get_mapping(get_mapping(document, "observation"), "analysis").get("waits")
     yield Finding("metrics", "analysis", str(waits or ""))
     yield from _alarms(document)
     yield from _failures(document)
     yield from _cluster(document)
     if last_poll(document).get("phase") and "outcome" not in document:
         yield Finding("phase", "phase", phase_text(phase(document)), {"phase": phase(document)})
-    yield Finding("waits", "waits", waits_for(document) and ruled(table(document, "observation")))
-    unseen = str(table(document, "observation").get("unseen") or "")
+    yield Finding(
+        "waits", "waits", waits_for(document) and ruled(get_mapping(document, "observation"))
+    )
+    unseen = str(get_mapping(document, "observation").get("unseen") or "")
     yield Finding("error", "unseen", unseen and f"Could not query AWS: {unseen}")
-    yield from _meaning(table(table(document, "observation"), "meaning"))
+    yield from _meaning(get_mapping(get_mapping(document, "observation"), "meaning"))
     yield from _undone(document)
     yield from _outcome(document)
 
@@ -90,7 +92,7 @@ def _all(document: Document) -> Iterator[Finding]:
 def _prepared(document: Document) -> Iterator[Finding]:
     request = view_of(document).request()
     yield Finding("request", "request", "; ".join(map(_asked, request.items())), request)
-    claim = table(document, "claim")
+    claim = get_mapping(document, "claim")
     if other := claim.get("waitsFor"):
         until = datetime.fromtimestamp(claim["until"], UTC)
         text = (
@@ -103,33 +105,33 @@ def _prepared(document: Document) -> Iterator[Finding]:
                 f"latest. To stop it, run `{format_stop_command(task)}`"
             )
         yield Finding("deployment", "claim", text, dict(claim))
-    room = table(document, "room")
+    room = get_mapping(document, "room")
     if room.get("deployment"):
         yield Finding("deployment", "room", str(room.get("reason") or ""), dict(room))
-    build = table(document, "build")
+    build = get_mapping(document, "build")
     yield Finding("build", "build", build_line(document), dict(build))
     if build.get("log"):
         yield Finding("build", "build's log", f"log: {build['log']}")
-    revision = table(document, "revision")
+    revision = get_mapping(document, "revision")
     if revision.get("to"):
         known = revision.get("registered")
         how = "" if known is None else " (registered)" if known else (" (already registered)")
-        text = f"{short(revision.get('from'))} → {short(revision['to'])}{how}"
+        text = f"{arn_suffix(revision.get('from'))} → {arn_suffix(revision['to'])}{how}"
         yield Finding("revision", "revision", f"{text}, {revision.get('image')}", dict(revision))
     for text in texts(revision, "warnings"):
         yield Finding("revision", f"warning {text}", f"CAUTION: {text}")
-    verification = table(document, "verification")
+    verification = get_mapping(document, "verification")
     data = {"decision": verification.get("decision")}
     yield Finding("raft", "verification", view_of(document).first_verdict(verification), data)
-    for name, reason in table(document, "preDeployResults").items():
+    for name, reason in get_mapping(document, "preDeployResults").items():
         text = f"pre-deploy step {name}: {pass_or_fail(passed=True)}. {reason}"
         yield Finding("check", f"pre-deploy {name}", text, {"name": name, "passed": True})
-    step = table(document, "commandStep")
+    step = get_mapping(document, "commandStep")
     if step.get("task"):
         task = step["task"].rpartition("/")[2]
         text = f"pre-deploy step {step['name']}: started task {task} (timeout: {step['seconds']} s)"
         yield Finding("deployment", f"task of {step['name']}", text, dict(step))
-    deployment = table(document, "deployment")
+    deployment = get_mapping(document, "deployment")
     if deployment.get("id"):
         how = ("created by an earlier attempt") if deployment.get("adopted") else "created"
         how = ("tracks an ECS deployment") if request.get("follow") else how
@@ -185,10 +187,10 @@ def _cluster(document: Document) -> Iterator[Finding]:
     counts = {colour: votes.count(colour) for colour in sorted(set(votes))}
     words = view.sides() | {"none": view.without_task}
     text = ", ".join(f"{many} {words.get(colour, colour)}" for colour, many in counts.items())
-    said = table(table(document, "observation"), "verdict")
-    kind = "nodes" if is_declared(table(said, "evidence")) else "votes"
+    said = get_mapping(get_mapping(document, "observation"), "verdict")
+    kind = "nodes" if is_declared(get_mapping(said, "evidence")) else "votes"
     yield Finding(kind, "votes", text, dict(counts))
-    if found := table(said, "evidence"):
+    if found := get_mapping(said, "evidence"):
         why = "" if view.expects(said) else f". {sentence(said)}"
         data = {"decision": said.get("decision"), **found}
         yield Finding("raft", "cluster", view.named(f"{cluster_line(found)}{why}"), data)
@@ -202,7 +204,7 @@ def _meaning(meaning: Document) -> Iterator[Finding]:
 
 
 def _undone(document: Document) -> Iterator[Finding]:
-    stop, rollback = table(document, "stop"), table(document, "rollback")
+    stop, rollback = get_mapping(document, "stop"), get_mapping(document, "rollback")
     if stop:
         how = "was stopped" if stop.get("wasRunning") else ("had already ended")
         how = ("could no longer be stopped") if stop.get("unstoppable") else how
@@ -215,8 +217,8 @@ def _undone(document: Document) -> Iterator[Finding]:
 
 
 def _outcome(document: Document) -> Iterator[Finding]:
-    outcome = table(document, "outcome")
-    cluster = table(outcome, "cluster")
+    outcome = get_mapping(document, "outcome")
+    cluster = get_mapping(outcome, "cluster")
     text = view_of(document).named(sentence(cluster))
     yield Finding("raft", "cluster after", text, dict(cluster))
     yield Finding("outcome", "outcome", str(outcome.get("cause") or ""))

@@ -23,24 +23,24 @@ from quorumshift.domain.cluster.health import (
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
+    MemberStatus,
     Node,
     NodeCapabilities,
     RaftRole,
-    Report,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.data import also_written_as, stored_as
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import (
     awaits_tasks,
     goal_for,
     last_removal_impossible,
     last_resort_policy,
 )
-from quorumshift.domain.handover.locks import is_locked, is_pinned, locked
+from quorumshift.domain.handover.locks import has_external_protection, is_locked, locked
 from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import OF_ECS, Goal, PathRow, Plan, PlanDecision, StepKind
 from quorumshift.domain.rules import DueNode
+from quorumshift.domain.serialization import also_written_as, stored_as
 
 
 class PredictedOutcome(StrEnum):
@@ -336,13 +336,13 @@ def _raft_id(node: Node) -> str:
     return node.raft_id or f"?{node.address}"
 
 
-def _healthy_report(node: Node, pattern: Report, *, limited: bool) -> Report:
+def _healthy_report(node: Node, pattern: MemberStatus, *, limited: bool) -> MemberStatus:
     """Build a healthy member's report. ``pattern``: what all their reports share."""
     capabilities = NodeCapabilities.LIMITED if limited else NodeCapabilities.FULL
     return replace(pattern, raft_id=_raft_id(node), capabilities=capabilities)
 
 
-def _unhealthy_report(node: Node, pattern: Report) -> Report | None:
+def _unhealthy_report(node: Node, pattern: MemberStatus) -> MemberStatus | None:
     """Build an unhealthy member's report: the same as now, except for the leader."""
     if node.report is None or node.report.term != pattern.term:
         return node.report
@@ -357,7 +357,7 @@ def _what_a_plan_sees(node: Node, at: float) -> object:
         node.role,
         node.ready,
         is_locked(node, at),
-        is_pinned(node, at),
+        has_external_protection(node, at),
         report and (report.term, report.leader, report.last_index, report.applied_index),
         report and (report.voters, report.capabilities),
     )

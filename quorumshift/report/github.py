@@ -9,8 +9,8 @@ from itertools import pairwise
 from typing import TextIO
 
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.text import as_json, job_data, job_line, markdown, page
-from quorumshift.report.reading import Document
+from quorumshift.domain.text import as_json, escape_control_characters, job_data, job_line, markdown
+from quorumshift.report.execution_data import Document
 from quorumshift.report.record import facts, line, shown_cause, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 from quorumshift.report.views import view_of
@@ -67,7 +67,7 @@ class JobLog:
         self._chapter = chapter
 
     def _write(self, text: str) -> None:
-        print(page(text), file=self._stream, flush=True)
+        print(escape_control_characters(text), file=self._stream, flush=True)
 
 
 LONGEST = 1_000_000

@@ -10,24 +10,25 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import health_of
-from quorumshift.domain.cluster.naming import named, stable_names
+from quorumshift.domain.cluster.naming import replace_addresses_with_names, stable_names
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
+    MemberStatus,
     Node,
     RaftRole,
-    Report,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.facts import Facts, derive_facts
-from quorumshift.domain.handover.locks import is_locked, is_pinned
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, derive_facts
+from quorumshift.domain.handover.locks import has_external_protection, is_locked
 from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.domain.text import and_list, counted
 from quorumshift.guard.decisions.nodes import may_lead_first, next_move
 from quorumshift.guard.decisions.rules import GATES
 from quorumshift.guard.model.services import ServiceTasks
+from quorumshift.report.execution_data import Document, last_poll, ruled
 from quorumshift.report.forecast import (
     NodeTurn,
     PlanPreview,
@@ -46,8 +47,7 @@ from quorumshift.report.plan import (
     row_cells,
     step_text,
 )
-from quorumshift.report.reading import Document, last_poll, ruled
-from quorumshift.report.wrapping import folded
+from quorumshift.report.wrapping import wrap_with_prefix
 
 RELEASED = "the task is being replaced, or has only just become a voter"
 """Why a healthy vote has no lock during a deployment."""
@@ -183,7 +183,7 @@ class _Future:
         self._unhealthy = {node.address for node in seen.voters if node not in health.healthy}
 
     @property
-    def facts(self) -> Facts:
+    def facts(self) -> ClusterAnalysis:
         return derive_facts(self.seen, self._dialect, self._policy)
 
     def run(self, under_way: bool, *, bakes: bool) -> str:
@@ -206,7 +206,7 @@ class _Future:
                 return "" if done else move.reason
         return "The plan repeats the same steps without making progress."
 
-    def _bake(self, facts: Facts) -> Gate | None:
+    def _bake(self, facts: ClusterAnalysis) -> Gate | None:
         """The gate that holds once a new node votes."""
         new = (node for node in facts.health.healthy if node.address in self._new)
         if (first := next(new, None)) is None:
@@ -276,7 +276,7 @@ class _Future:
 
     def _may_stop(self, node: Node) -> bool:
         at = self.seen.at
-        protected = is_locked(node, at) or is_pinned(node, at)
+        protected = is_locked(node, at) or has_external_protection(node, at)
         return node.task is not None and node.colour is Colour.BLUE and not protected
 
     def _start(self, service: ServiceTasks) -> None:
@@ -324,12 +324,12 @@ class _Future:
         if pattern is None or not (leader or self.seen.declared):
             return
 
-        def report(node: Node) -> Report | None:
+        def report(node: Node) -> MemberStatus | None:
             if node.raft_id is None or node.address in self._unhealthy:
                 return node.report and replace(node.report, leader=None, voters=None)
             own = node.report.sole_copies if node.report else ()
             leader_id = leader.raft_id if leader else None
-            follows = replace(pattern, leader=leader_id, voters=None, complaint="")
+            follows = replace(pattern, leader=leader_id, voters=None, unhealthy_reason="")
             goes_last = bool(node.report and node.report.cannot_leave)
             return replace(
                 follows, raft_id=node.raft_id, sole_copies=own, needed="", cannot_leave=goes_last
@@ -397,7 +397,10 @@ def as_text(
     names = {row.address: row.name for row in as_shown(rows)}
     nodes = NamedNodes(prospect.observation, names)
     what = f"{step_text(found.step, nodes)}. " if found.step else ""
-    head = [about, f"{HEADS[found.decision]}: {what}{named(found.sentence, names)}"]
+    head = [
+        about,
+        f"{HEADS[found.decision]}: {what}{replace_addresses_with_names(found.sentence, names)}",
+    ]
     if not prospect.safe:
         head.append("No more nodes will be unlocked until this is resolved.")
     if prospect.irreversible:
@@ -419,7 +422,7 @@ def as_text(
         "assumes": counted(len(prospect.imagined), "new task") if prospect.imagined else "",
     }
     parts = [
-        [line for text in head for line in folded("", text, width)],
+        [line for text in head for line in wrap_with_prefix("", text, width)],
         [line for name, text in facts.items() for line in labelled(name, text, width)],
         [
             line
@@ -457,7 +460,7 @@ def uninstalled_page(found: Document, width: int) -> str:
     ]
     head = "No guard is installed. This is what the next deployment would do."
     lines = (line for name, text in rows for line in labelled(name, text, width))
-    return "\n".join([*folded("", head, width), "", *lines])
+    return "\n".join([*wrap_with_prefix("", head, width), "", *lines])
 
 
 def rows_of(prospect: PlanPreview) -> tuple[NodeRow, ...]:

@@ -7,28 +7,28 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
-from quorumshift.domain.cluster.naming import named
+from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.data import table
-from quorumshift.domain.deployment.approval import Pause
+from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
 from quorumshift.domain.messages.rollback import VersionNames
 from quorumshift.domain.rules import Phase
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.guard.views.version_names import version_names
-from quorumshift.report.nodes import Nodes
-from quorumshift.report.reading import (
+from quorumshift.report.execution_data import (
     Document,
+    arn_suffix,
     last_poll,
     phase,
     rollout,
-    short,
     stages,
     steps,
     waits_for,
 )
+from quorumshift.report.nodes import Nodes
 from quorumshift.report.view import View
 from quorumshift.states import ROLLING_COMMENTS
 
@@ -45,9 +45,9 @@ class GuardView(View):
 
     def sides(self) -> dict[str, str]:
         """A rollback also replaces tasks, so it has words of its own."""
-        if table(table(self.document, "rollback"), "cluster"):
+        if get_mapping(get_mapping(self.document, "rollback"), "cluster"):
             return {"blue": "restored", "green": "to replace"}
-        if table(self.document, "deployment").get("restores"):
+        if get_mapping(self.document, "deployment").get("restores"):
             return {"blue": "to replace", "green": "restored"}
         return {"blue": "old", "green": "new"}
 
@@ -57,43 +57,43 @@ class GuardView(View):
     def traffic(self) -> Document:
         return {}
 
-    def _is_at(self, pause: Pause) -> bool:
+    def _is_at(self, pause: ApprovalPoint) -> bool:
         return bool(waits_for(self.document))
 
     @cached_property
     def _labels(self) -> Document:
         """Of the latest poll, and of those tasks that only the deployment's polls knew."""
         polls = (
-            table(self.document, "observation"),
-            table(table(self.document, "rollback"), "poll"),
+            get_mapping(self.document, "observation"),
+            get_mapping(get_mapping(self.document, "rollback"), "poll"),
         )
-        return {key: one for poll in polls for key, one in table(poll, "labels").items()}
+        return {key: one for poll in polls for key, one in get_mapping(poll, "labels").items()}
 
     def new_task(self, arn: str) -> str:
-        label = table(self._labels, arn)
+        label = get_mapping(self._labels, arn)
         if label.get("name", "") == label.get("task", ""):
-            return f"{label.get('name') or short(arn)}, a new task,"
+            return f"{label.get('name') or arn_suffix(arn)}, a new task,"
         return f"a new task for {label['name']}"
 
     def named(self, text: str) -> str:
-        return named(
-            text, {at: str(table(self._labels, at).get("name", at)) for at in self._labels}
+        return replace_addresses_with_names(
+            text, {at: str(get_mapping(self._labels, at).get("name", at)) for at in self._labels}
         )
 
     def first_verdict(self, verdict: Document) -> str:
         """No poll has named the nodes yet."""
-        leader = str(table(verdict, "evidence").get("leader") or "")
+        leader = str(get_mapping(verdict, "evidence").get("leader") or "")
         text = super().first_verdict(verdict).replace(f"(leader {leader},", "(one leader,")
-        return named(text, {leader: "one leader"})
+        return replace_addresses_with_names(text, {leader: "one leader"})
 
     def failed_task(self, arn: str) -> dict[str, str]:
-        label = table(self._labels, arn)
+        label = get_mapping(self._labels, arn)
         known = {"node": label.get("name"), "revision": label.get("revision")}
         return super().failed_task(arn) | {key: str(one) for key, one in known.items() if one}
 
     def label(self, address: str, number: str) -> dict[str, Any]:
         """An earlier release has stored no labels."""
-        known = table(self._labels, address)
+        known = get_mapping(self._labels, address)
         return {"name": address, "new": number.startswith("g"), **known}
 
     def expects(self, verdict: Document) -> bool:
@@ -114,7 +114,7 @@ class GuardView(View):
     def page(self) -> dict[str, Any]:
         return {MARK: True}
 
-    def button(self, does: str, pause: Pause | None, *, approves: bool = False) -> str:
+    def button(self, does: str, pause: ApprovalPoint | None, *, approves: bool = False) -> str:
         if pause is None:
             return "Stop this deployment and roll it back, one node at a time."
         then = self.messages.after_approval(pause)
@@ -129,13 +129,15 @@ class GuardView(View):
 
     def approval_ends(self, asked_at: float) -> float:
         """It waits until the deployment's deadline."""
-        began = table(table(self.document, "observation"), "memory").get("began", asked_at)
-        return float(began + table(self.document, "timing").get("deadlineSeconds", 0))
+        began = get_mapping(get_mapping(self.document, "observation"), "memory").get(
+            "began", asked_at
+        )
+        return float(began + get_mapping(self.document, "timing").get("deadlineSeconds", 0))
 
     def frame(self) -> dict[str, Any]:
         """The bake, the verdict, the steps that are done, and where the deployment turned back."""
         headings = {colour: word.capitalize() for colour, word in self.sides().items()}
-        meaning = table(table(self.document, "observation"), "meaning")
+        meaning = get_mapping(get_mapping(self.document, "observation"), "meaning")
         verdict = {"wait": "", "succeeded": "good"}.get(meaning.get("decision", "wait"))
         found = {
             "sides": headings,
@@ -167,7 +169,7 @@ class GuardView(View):
         nodes = super().observed_nodes()
         if self.sides()["green"] != self.new:
             return nodes
-        old = {key for key in self._labels if table(self._labels, key).get("new") is False}
+        old = {key for key in self._labels if get_mapping(self._labels, key).get("new") is False}
         return [
             {**node, "colour": "blue"}
             if node["colour"] == "green" and str(node["address"]) in old
@@ -178,8 +180,10 @@ class GuardView(View):
     def old_tasks(self, first: ClusterObservation) -> set[str]:
         """A tool updates one service after the other, and until its turn a task is not outdated,
         so it is green. The locks have kept the first voters, so those have the old version."""
-        record = table(table(table(self.document, "deployment"), "cache"), "record")
-        if len(table(record, "targets")) >= len(table(record, "before")):
+        record = get_mapping(
+            get_mapping(get_mapping(self.document, "deployment"), "cache"), "record"
+        )
+        if len(get_mapping(record, "targets")) >= len(get_mapping(record, "before")):
             return set()
         return {one.task for one in first.voters if one.task and is_locked(one, first.at)}
 
@@ -190,23 +194,23 @@ class GuardView(View):
         return replace(seen, nodes=tuple(nodes))
 
     def _has_turned(self) -> bool:
-        return "poll" in table(self.document, "rollback")
+        return "poll" in get_mapping(self.document, "rollback")
 
 
 def is_outage(document: Document) -> bool:
     """Whether an execution's last poll found the cluster down or rejecting writes. A guard up to
     0.5.0 only records when an outage began."""
     poll = last_poll(document)
-    return bool(poll.get("outage", table(poll, "memory").get("downSince")))
+    return bool(poll.get("outage", get_mapping(poll, "memory").get("downSince")))
 
 
 def _progress(execution: Execution, place: Position) -> dict[str, Any]:
     """How far a rolling deployment is."""
     document = place.document
-    state, rollback = DeployState.read(document), table(document, "rollback")
+    state, rollback = DeployState.read(document), get_mapping(document, "rollback")
     statuses = [stage["status"] for stage in stages(document)]
     waits = waits_for(document) or str(rollback.get("reason") or "")
-    ended = (rollout(document), table(rollback, "rollout"))
+    ended = (rollout(document), get_mapping(rollback, "rollout"))
     superseded = any(one.get("replacedBy") for one in ended)
     poll = last_poll(document) if execution.running else {}
     return {
@@ -226,7 +230,7 @@ def _progress(execution: Execution, place: Position) -> dict[str, Any]:
 
 
 def _phase(result: ExecutionResult, document: Document, *, superseded: bool) -> str:
-    if table(document, "outcome").get("held"):
+    if get_mapping(document, "outcome").get("held"):
         return Phase.HELD.value
     if result is ExecutionResult.RUNNING:
         return phase(document)

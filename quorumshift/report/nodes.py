@@ -16,7 +16,7 @@ from datetime import UTC, datetime
 from quorumshift.domain.cluster.health import health_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.locks import is_locked, is_ours, unlocked_votes
+from quorumshift.domain.handover.locks import has_our_lock, is_locked, unlocked_votes
 from quorumshift.domain.text import and_list, comma_list, one_line
 from quorumshift.report.tables import stacked
 from quorumshift.report.wrapping import WIDTH, columns_of
@@ -199,7 +199,7 @@ def node_rows(
             ready=node.ready,
             stopping=node.stopping,
             locked_until=node.locked_until if is_locked(node, seen.at) else None,
-            ours=is_ours(node, seen.at),
+            ours=has_our_lock(node, seen.at),
             why_unlocked=reasons.get(address, ""),
             readiness=("ready" if node in health.healthy else "not ready") * seen.declared,
         )

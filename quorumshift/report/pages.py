@@ -8,10 +8,14 @@ from datetime import UTC, datetime
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision, Verdict
-from quorumshift.domain.cluster.naming import named
-from quorumshift.domain.data import from_json, table, to_json
-from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
-from quorumshift.domain.deployment.marks import unread_text
+from quorumshift.domain.cluster.naming import replace_addresses_with_names
+from quorumshift.domain.deployment.approval import (
+    HANDOVER,
+    HANDOVER_MINUTES,
+    TRAFFIC,
+    ApprovalPoint,
+)
+from quorumshift.domain.deployment.metadata import unread_text
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.deployment.strategy import risk_of_baking
 from quorumshift.domain.logged_action import LoggedAction
@@ -19,23 +23,24 @@ from quorumshift.domain.maintenance.plan import DUE, DuePlan
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.notice import voter_lines
-from quorumshift.domain.recovery.gaps import Gap
-from quorumshift.domain.recovery.lone_restart import RecoveryPlan
+from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
+from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.domain.text import one_line
-from quorumshift.report.answers import answer_rows
 from quorumshift.report.backups import SnapshotStatus, status_text
-from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
-from quorumshift.report.reading import (
+from quorumshift.report.execution_data import (
+    arn_suffix,
     cluster_line,
     phase_text,
     ruled,
-    short,
     stop_request,
 )
+from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.record import clock, head, what
+from quorumshift.report.status_summary import answer_rows
 from quorumshift.report.tables import stacked
-from quorumshift.report.wrapping import WIDTH, folded, length
+from quorumshift.report.wrapping import WIDTH, length, wrap_with_prefix
 
 _HEADS = {
     Decision.PROCEED: "Healthy",
@@ -55,16 +60,23 @@ def verdict_as_text(
     """The verdict on the Raft cluster. ``busy``: the deployment that is in progress or ``held``, or
     empty. ``names``: of the nodes, by address. ``repair``: what to do next."""
     names = names or {}
-    lines = folded(f"{_HEADS[verdict.decision]}: ", named(verdict.sentence, names))
-    lines += folded("  cluster    ", named(cluster_line(to_json(verdict.evidence)), names))
+    lines = wrap_with_prefix(
+        f"{_HEADS[verdict.decision]}: ", replace_addresses_with_names(verdict.sentence, names)
+    )
+    lines += wrap_with_prefix(
+        "  cluster    ",
+        replace_addresses_with_names(cluster_line(to_json(verdict.evidence)), names),
+    )
     if held:
-        lines += folded("  deployment ", f"{busy} is held. Run `quorumshift status` for next steps")
+        lines += wrap_with_prefix(
+            "  deployment ", f"{busy} is held. Run `quorumshift status` for next steps"
+        )
     elif busy:
-        lines += folded(
+        lines += wrap_with_prefix(
             "  deployment ", f"{busy} is in progress, so a new deployment would be rejected"
         )
     elif repair:
-        lines += folded("  next       ", repair)
+        lines += wrap_with_prefix("  next       ", repair)
     return "\n".join(lines)
 
 
@@ -83,12 +95,15 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
         ("execution", _execution(found["execution"])),
         ("console", execution_page((found["execution"] or {}).get("executionArn", ""))),
         ("last", "" if hides_last else _last(found["last"])),
-        ("cluster", named(_cluster(found), names)),
+        ("cluster", replace_addresses_with_names(_cluster(found), names)),
         *(
-            ("unguarded", named(from_json(Gap, gap).sentence, names))
+            (
+                "unguarded",
+                replace_addresses_with_names(from_json(ProtectionGap, gap).sentence, names),
+            )
             for gap in found.get("gaps", ())
         ),
-        ("due", named(due, names)),
+        ("due", replace_addresses_with_names(due, names)),
         ("pending", found.get("pendingSettings")),
         ("observed", found.get("observed")),
         ("snapshot", saved and status_text(from_json(SnapshotStatus, saved))),
@@ -97,7 +112,12 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
         *(("locks", text) for text in lock_remarks(nodes)),
     ]
     first, details = (
-        [line for name, text in part if text for line in folded(f"{name:<11}", str(text), width)]
+        [
+            line
+            for name, text in part
+            if text
+            for line in wrap_with_prefix(f"{name:<11}", str(text), width)
+        ]
         for part in (answer_rows(found), rows)
     )
     parts = (first, node_table(nodes, width=width) if nodes else [], details)
@@ -108,7 +128,7 @@ def _of_blue_green(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     deployment = _deployment(found["deployment"], begun=found["execution"] is not None)
     return [
         ("users", found["serving"]["users"]),
-        ("misrouted", table(found, "misrouted").get("cause", "")),
+        ("misrouted", get_mapping(found, "misrouted").get("cause", "")),
         ("note", found.get("trafficUnchecked", "")),
         ("deployment", deployment),
     ]
@@ -116,7 +136,7 @@ def _of_blue_green(found: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     deployment, execution, hold = found["deployment"], found["execution"], found["hold"]
-    progress = table(execution or {}, "nodeByNode")
+    progress = get_mapping(execution or {}, "nodeByNode")
     if services := found.get("observing"):
         return [
             (
@@ -147,7 +167,7 @@ def _revision(serving: Mapping[str, Any]) -> str:
     if not serving["taskDefinition"]:
         return "unknown (no healthy tasks)"
     tags = [f"tag {tag}" for tag in serving.get("imageTags", ())]
-    return ", ".join([short(serving["taskDefinition"]), *tags, serving["image"]])
+    return ", ".join([arn_suffix(serving["taskDefinition"]), *tags, serving["image"]])
 
 
 def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
@@ -188,7 +208,7 @@ def _cluster(found: Mapping[str, Any]) -> str:
     if found["cluster"] is None:
         return f"unknown: {found['trouble']}"
     # A rolling deployment stops a voter on purpose, and nobody should bring that one back.
-    waits = table(found["execution"] or {}, "nodeByNode").get("waitsFor") or found.get("hold")
+    waits = get_mapping(found["execution"] or {}, "nodeByNode").get("waitsFor") or found.get("hold")
     if waits and not found["gaps"] and found["cluster"]["decision"] != Decision.PROCEED:
         return ""
     return " ".join(found["cluster"]["reasons"])
@@ -213,7 +233,7 @@ def history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
     lines, *rows = stacked([_HEAD, *map(_row, records)], width)
     for row, record in zip(rows, records, strict=True):
         lines += row
-        lines += [line for text in _remarks(record) for line in folded("  ", text, width)]
+        lines += [line for text in _remarks(record) for line in wrap_with_prefix("  ", text, width)]
     return "\n".join(lines)
 
 
@@ -227,9 +247,11 @@ def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
     for row, action in zip(rows, actions, strict=True):
         lines += row[:-1]
         is_too_wide = length(row[-1]) > width
-        lines += folded("  ", action.why, width) if is_too_wide else filter(None, row[-1:])
+        lines += (
+            wrap_with_prefix("  ", action.why, width) if is_too_wide else filter(None, row[-1:])
+        )
         if action.result != "ok":
-            lines += folded("  ", f"FAILED: {action.detail}".rstrip(": "), width)
+            lines += wrap_with_prefix("  ", f"FAILED: {action.detail}".rstrip(": "), width)
     return "\n".join(lines)
 
 
@@ -253,7 +275,7 @@ def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
     last = next((one for one in records if (one["revision"] or {}).get("image") == image), None)
     if last is None or last["ending"] != ExecutionResult.ROLLED_BACK:
         return ""
-    if table(last, "nodeByNode").get("superseded"):
+    if get_mapping(last, "nodeByNode").get("superseded"):
         return ""
     why = f" ({last['error']})" if last["error"] else ""
     return (
@@ -268,7 +290,7 @@ def _minute(record: Mapping[str, Any]) -> str:
 
 def _row(record: Mapping[str, Any]) -> tuple[str, ...]:
     revision = record["revision"] or {}
-    to = short(revision.get("to")) or _cut(what(record["request"]))
+    to = arn_suffix(revision.get("to")) or _cut(what(record["request"]))
     return (
         str(record["started"]).replace("T", " ").removesuffix("Z"),
         head(record),
@@ -301,8 +323,8 @@ def preview_page(preview: Preview, course: Sequence[tuple[str, str]] = ()) -> st
         ("account", preview.account and f"{preview.account} in {preview.region}"),
         ("request", preview.asked),
         ("stops", f"{preview.replaces}: {_FIRST}" if preview.replaces else ""),
-        ("from", short(preview.before)),
-        ("to", short(preview.after) or "a new revision"),
+        ("from", arn_suffix(preview.before)),
+        ("to", arn_suffix(preview.after) or "a new revision"),
         *_changed(preview),
         *(course or _shifts(preview, bake)),
         ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
@@ -312,7 +334,10 @@ def preview_page(preview: Preview, course: Sequence[tuple[str, str]] = ()) -> st
         *(("REFUSED", text) for text in preview.refusals),
     ]
     return "\n".join(
-        line for name, text in rows if text for line in folded(f"{name:<{_LABEL_WIDTH}}", text)
+        line
+        for name, text in rows
+        if text
+        for line in wrap_with_prefix(f"{name:<{_LABEL_WIDTH}}", text)
     )
 
 
@@ -362,7 +387,7 @@ def _traffic_steps(steps: Sequence[TrafficStep]) -> str:
     )
 
 
-def _asks(preview: Preview, pause: Pause, within: str) -> str:
+def _asks(preview: Preview, pause: ApprovalPoint, within: str) -> str:
     if pause.name not in preview.approve:
         return ""
     return f"run `quorumshift approve` within {within}, before {pause.then}"
@@ -380,8 +405,8 @@ def recovery_page(plan: RecoveryPlan) -> str:
             *(f"  {line}" for line in voter_lines(lost)),
             "",
         ]
-    lines += folded("", plan.reason)
+    lines += wrap_with_prefix("", plan.reason)
     if plan.costs:
         lines += ["", "What may be lost:"]
-        lines += [line for cost in plan.costs for line in folded("  - ", cost)]
+        lines += [line for cost in plan.costs for line in wrap_with_prefix("  - ", cost)]
     return "\n".join(lines)

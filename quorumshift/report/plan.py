@@ -8,13 +8,13 @@ from itertools import pairwise
 from quorumshift.domain import text as shown
 from quorumshift.domain.cluster.health import limited_nodes
 from quorumshift.domain.cluster.observation import Colour, RaftRole
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.strategy import risk_of_baking
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
+from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import counted
 from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, TaskLosses
 from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, node_rows, node_table
-from quorumshift.report.wrapping import WIDTH, folded
+from quorumshift.report.wrapping import WIDTH, wrap_with_prefix
 
 NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
 BLUE_AGAIN = "from here blue alone has a quorum again"
@@ -131,7 +131,7 @@ def grid(
         ["#", *(str(at) for at in range(len(rows)))],
         ["step", *(step_text(row.step, nodes) for row in rows)],
     ]
-    lines = folded("", title, width)
+    lines = wrap_with_prefix("", title, width)
     for at, block in enumerate(_blocks(some, width - sum(map(_width, heads)) - 1)):
         lines += [""] * bool(at) + columns(list(zip(*heads, *block, strict=True)), 2)
     return lines + _legend({text for column in some for text in column[1:]}, meanings, width)
@@ -172,7 +172,7 @@ def _legend(cells: set[str], meanings: Mapping[str, str], width: int) -> list[st
         line
         for word, text in meanings.items()
         if word in used
-        for line in folded(f"{word:<6}", text, width)
+        for line in wrap_with_prefix(f"{word:<6}", text, width)
     ]
 
 
@@ -200,10 +200,10 @@ def as_text(prospect: PlanPreview, width: int = WIDTH) -> str:
     """The page, folded to ``width`` columns. Tables keep the width that they need."""
     nodes = Nodes(prospect.observation)
     parts = [
-        [line for text in _head(prospect, nodes) for line in folded("", text, width)],
+        [line for text in _head(prospect, nodes) for line in wrap_with_prefix("", text, width)],
         [line for name, text in _facts(prospect, nodes) for line in labelled(name, text, width)],
         node_table(rows := _nodes(prospect), prospect.imagined, width),
-        [line for text in lock_remarks(rows) for line in folded("", text, width)],
+        [line for text in lock_remarks(rows) for line in wrap_with_prefix("", text, width)],
     ]
     path = prospect.plan.path
     if path:
@@ -362,7 +362,7 @@ def _wrapped(prospect: PlanPreview, width: int) -> list[str]:
     if prospect.ending is not None:
         other = Colour.BLUE if prospect.goal is Colour.GREEN else Colour.GREEN
         texts.append(f"Can the {other} tasks stop afterwards? {prospect.ending.sentence}")
-    return [line for text in texts for line in folded("", text, width)]
+    return [line for text in texts for line in wrap_with_prefix("", text, width)]
 
 
 def _steps(rows: Sequence[int]) -> str:
@@ -372,4 +372,4 @@ def _steps(rows: Sequence[int]) -> str:
 
 def labelled(name: str, text: str, width: int) -> list[str]:
     """``text`` after ``name``, folded. Long words stay whole."""
-    return folded(f"{name:<8}", text, width)
+    return wrap_with_prefix(f"{name:<8}", text, width)

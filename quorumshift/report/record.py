@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
-from quorumshift.domain.data import from_json, table
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
@@ -20,18 +19,19 @@ from quorumshift.domain.messages.failure import (
 )
 from quorumshift.domain.messages.rollback import shows_digest_of, without_repeated_digest
 from quorumshift.domain.request.request import AUTOMATIC_OVERRIDES, FOLLOWS
+from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.domain.text import one_line, pass_or_fail
-from quorumshift.report.reading import (
+from quorumshift.report.execution_data import (
     Document,
+    arn_suffix,
     checks,
     phase_text,
     ruled,
-    short,
     stop_request,
 )
 from quorumshift.report.timeline import TimelineEntry
 from quorumshift.report.views import view_of
-from quorumshift.report.wrapping import fold_with_log, folded
+from quorumshift.report.wrapping import fold_with_log, wrap_with_prefix
 from quorumshift.states import SKIPPED, STATES
 
 HEADS = {
@@ -107,7 +107,7 @@ def title(document: Document, heading: str = "") -> str:
         remark = f"nothing was deployed, but {PRE_DEPLOY_REMAINS}"
     if ended is ExecutionResult.REFUSED and document.get("replaces"):
         remark = f"deployment {document['replaces']} had already been preempted"
-    if table(document, "nodeByNode").get("held"):
+    if get_mapping(document, "nodeByNode").get("held"):
         remark = "the voters stay locked"
     remarks = "; ".join(filter(None, (document.get("error"), remark)))
     return f"{heading or head(document)}{remarks and f' ({remarks})'}"
@@ -115,7 +115,7 @@ def title(document: Document, heading: str = "") -> str:
 
 def head(document: Document) -> str:
     """How an execution ended, in a word or two. A rolling deployment has three more ends."""
-    ended, rolling = ExecutionResult(document["ending"]), table(document, "nodeByNode")
+    ended, rolling = ExecutionResult(document["ending"]), get_mapping(document, "nodeByNode")
     if ended is ExecutionResult.DEPLOYED and rolling.get("restores"):
         return "Restored"
     if ended is ExecutionResult.ROLLED_BACK and rolling.get("superseded"):
@@ -125,23 +125,23 @@ def head(document: Document) -> str:
 
 def titled(document: Document) -> str:
     """Return the title with what was deployed and, after a rollback, what is running again."""
-    about = short(table(document, "revision").get("to")) or what(document["request"])
+    about = arn_suffix(get_mapping(document, "revision").get("to")) or what(document["request"])
     return title(document, document.get("summary") or f"{head(document)}: {about}")
 
 
 def _summary(document: Document, state: DeployState) -> str:
     """Return a record's heading, or nothing if its new revision describes it well enough."""
-    heading, rolling = head(document), table(document, "nodeByNode")
+    heading, rolling = head(document), get_mapping(document, "nodeByNode")
     names, ended = view_of(state.data).versions(state), document["ending"]
     was_replaced = rolling.get("superseded") or REPLACED in (
         document["error"],
-        table(table(state.data, "observation"), "meaning").get("error"),
+        get_mapping(get_mapping(state.data, "observation"), "meaning").get("error"),
     )
     if state.restores:
         is_done = ended == ExecutionResult.DEPLOYED and not state.outcome.left_out
         return f"{heading}: {'' if is_done else 'unfinished rollback to '}{names.old}"
     went_on = ended == ExecutionResult.DEPLOYED or (state.stop and state.stop.unstoppable)
-    went_on = went_on or table(state.data, "stop").get("progress") == "succeeded"
+    went_on = went_on or get_mapping(state.data, "stop").get("progress") == "succeeded"
     no_rollback = state.stop and state.stop.no_rollback and not state.rollback.undo
     only_stops = no_rollback or (state.stop and state.stop.nothing_to_undo)
     only_stops = only_stops and ended != ExecutionResult.ROLLED_BACK
@@ -161,7 +161,7 @@ def shown_cause(document: Document, cause: str) -> str:
 
 def as_text(document: Document) -> str:
     """Render a record for the terminal."""
-    lines = folded("", titled(document)) if document.get("summary") else [title(document)]
+    lines = wrap_with_prefix("", titled(document)) if document.get("summary") else [title(document)]
     cause = shown_cause(document, document["cause"])
     rows = {"execution": document["execution"], "cause": cause, **facts(document)}
     for name, text in rows.items():
@@ -169,7 +169,7 @@ def as_text(document: Document) -> str:
             lines += fold_with_log(f"  {name:<11}", str(text))
     for check in document["checks"]:
         label = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
-        lines += folded(label, str(check["reason"]))
+        lines += wrap_with_prefix(label, str(check["reason"]))
     return "\n".join(lines)
 
 
@@ -177,7 +177,7 @@ def failure_of(execution: Execution, place: Position) -> Failure:
     """Return the failure that the execution stored. If it stored none (an earlier release ran it,
     or it was ended from outside), build one from what Step Functions reports."""
     with contextlib.suppress(ValueError):
-        stored = from_json(Failure, table(place.document, "outcome").get("failure"))
+        stored = from_json(Failure, get_mapping(place.document, "outcome").get("failure"))
         if stored.text() == execution.cause:  # otherwise it was redriven, or failed again later
             return stored
     cause = execution.cause
@@ -208,8 +208,8 @@ def next_command(execution: Execution, place: Position) -> Command:
 
 def facts(document: Document) -> dict[str, str]:
     """What a record says about its deployment: name → text."""
-    request, revision = document["request"], table(document, "revision")
-    rolling = table(document, "nodeByNode")
+    request, revision = document["request"], get_mapping(document, "revision")
+    rolling = get_mapping(document, "nodeByNode")
     override, stop = request.get("overrideFreeze"), stop_request(document)
     # Up to 0.6.0, executions didn't record whether there was a freeze. Keep an operator's reason.
     overrode = document.get("overrodeFreeze", override not in AUTOMATIC_OVERRIDES)
@@ -225,8 +225,8 @@ def facts(document: Document) -> dict[str, str]:
         "freeze": overrode and override and f"overridden: {override}",
         "alarms": ignored and f"ignored: {ignored}",
         "replaces": document.get("replaces"),
-        "from": short(revision.get("from")),
-        "to": short(revision.get("to")),
+        "from": arn_suffix(revision.get("from")),
+        "to": arn_suffix(revision.get("to")),
         "image": "" if is_in_title and (document["cause"] or rolling.get("restores")) else image,
         "traffic": view_of(document).request().get("deploymentConfig"),
         "deployment": document["deployment"],
@@ -254,11 +254,11 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
         "state": place.state,
         "error": execution.error,
         "cause": failure_of(execution, place).text(),
-        "request": dict(table(document, "request") or execution.request),
-        "revision": dict(table(document, "revision")) or None,
+        "request": dict(get_mapping(document, "request") or execution.request),
+        "revision": dict(get_mapping(document, "revision")) or None,
         "replaces": state.preempted or None,
-        "deployment": table(document, "deployment").get("id"),
-        "rollback": table(document, "rollback").get("undo"),
+        "deployment": get_mapping(document, "deployment").get("id"),
+        "rollback": get_mapping(document, "rollback").get("undo"),
         "traffic": (dict(view.traffic()) or None) if execution.running else None,
         "checks": [dict(check) for check in checks(document)],
         "started": moment(execution.started),
@@ -279,11 +279,11 @@ def what(request: Document) -> str:
         return FOLLOWS
     if request.get("restart"):
         return f"a new task for {request['restart']}"
-    if source := table(request, "source"):
+    if source := get_mapping(request, "source"):
         return f"commit {source.get('commit')} of {source.get('repository')}"
     if request.get("image"):
         return f"image {request['image']}"
     if request.get("applySettings"):
         return "the pending settings"
     name = str(request.get("taskDefinition") or "current")
-    return f"task definition {short(name) or name}"
+    return f"task definition {arn_suffix(name) or name}"

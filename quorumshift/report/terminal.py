@@ -12,7 +12,7 @@ from rich.live import Live
 from rich.segment import Segment
 from rich.text import Text
 
-from quorumshift.domain.text import page
+from quorumshift.domain.text import escape_control_characters
 
 BAR = 40
 """The length of the traffic bar, in characters."""
@@ -27,7 +27,7 @@ class Shown:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         for one in console.render(self.picture, options):
-            yield one if one.control else Segment(page(one.text), one.style)
+            yield one if one.control else Segment(escape_control_characters(one.text), one.style)
 
 
 def can_draw(stream: TextIO) -> bool:

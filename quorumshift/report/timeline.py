@@ -9,14 +9,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC
 from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.deployment.strategy import STAGES
 from quorumshift.domain.messages.execution import Event, EventType, Position
+from quorumshift.domain.serialization import get_mapping
+from quorumshift.report.execution_data import Document, approval, stages
 from quorumshift.report.findings import findings
-from quorumshift.report.reading import Document, approval, stages
 from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
 
@@ -164,7 +164,7 @@ _BEGUN = (StageStatus.RUNNING, StageStatus.DONE)
 def has_reached(document: Document, point: str) -> bool:
     """Whether the deployment of an execution with this data has reached ``point`` or has passed it,
     and continues. One that is being stopped has reached nothing, however far it came."""
-    meaning = table(table(document, "observation"), "meaning")
+    meaning = get_mapping(get_mapping(document, "observation"), "meaning")
     if "stop" in document or meaning.get("decision") not in _GOES_ON:
         return False
     begun = {stage["name"] for stage in stages(document) if stage["status"] in _BEGUN}

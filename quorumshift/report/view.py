@@ -6,14 +6,22 @@ from collections.abc import Collection
 from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.data import table
-from quorumshift.domain.deployment.approval import HOOK_MINUTES, Pause
+from quorumshift.domain.deployment.approval import HOOK_MINUTES, ApprovalPoint
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.messages.rollback import VersionNames, revisions_of
+from quorumshift.domain.serialization import get_mapping
+from quorumshift.report.execution_data import (
+    Document,
+    approval,
+    arn_suffix,
+    nodes,
+    sentence,
+    stages,
+    traffic,
+)
 from quorumshift.report.nodes import Nodes
-from quorumshift.report.reading import Document, approval, nodes, sentence, short, stages, traffic
 from quorumshift.states import STATES
 
 
@@ -40,28 +48,28 @@ class View:
 
     def request(self) -> dict[str, Any]:
         """The keys of the request that mean something."""
-        return {key: value for key, value in table(self.document, "request").items() if value}
+        return {key: value for key, value in get_mapping(self.document, "request").items() if value}
 
     def traffic(self) -> Document:
         """The split of the traffic, ``{"blue", "green"}`` in percent, or empty. After a finished
         rollback blue has all of it."""
-        if table(self.document, "rollback").get("decision") == "done":
+        if get_mapping(self.document, "rollback").get("decision") == "done":
             return {"blue": 100.0, "green": 0.0}
         return traffic(self.document)
 
-    def waits_for_approval(self) -> Pause | None:
+    def waits_for_approval(self) -> ApprovalPoint | None:
         """Where the deployment waits for an approval, if it does."""
         known = approval(self.document)
         waits = known.is_open and self._is_at(known.pause) and "stop" not in self.document
         return known.pause if waits else None
 
-    def _is_at(self, pause: Pause) -> bool:
+    def _is_at(self, pause: ApprovalPoint) -> bool:
         running = (row["name"] for row in stages(self.document) if row["status"] == "running")
         return pause.stage in running
 
     def new_task(self, arn: str) -> str:
         """A task of the new version, as the subject of a sentence."""
-        return f"green task {short(arn)}"
+        return f"green task {arn_suffix(arn)}"
 
     def named(self, text: str) -> str:
         """A sentence with the nodes' names in place of their addresses, if they have any."""
@@ -73,7 +81,7 @@ class View:
 
     def failed_task(self, arn: str) -> dict[str, str]:
         """What is known of a task that has stopped: its ``node`` and its ``revision``."""
-        return {"revision": str(table(self.document, "revision").get("to") or "")}
+        return {"revision": str(get_mapping(self.document, "revision").get("to") or "")}
 
     def expects(self, verdict: Document) -> bool:
         """Whether this verdict on the cluster needs no remark."""
@@ -89,7 +97,7 @@ class View:
 
     def handovers_of(self) -> str:
         """The deployment whose handovers have histories of their own, or empty."""
-        return str(table(self.document, "deployment").get("id") or "")
+        return str(get_mapping(self.document, "deployment").get("id") or "")
 
     def progress(self, execution: Execution, place: Position) -> dict[str, Any]:
         """Further keys of the record."""
@@ -101,7 +109,7 @@ class View:
         """Further keys of the page's data."""
         return {}
 
-    def button(self, does: str, pause: Pause | None, *, approves: bool = False) -> str:
+    def button(self, does: str, pause: ApprovalPoint | None, *, approves: bool = False) -> str:
         """What a button does that answers at ``pause``, or else stops the deployment. ``does``: in
         a blue/green one."""
         return does

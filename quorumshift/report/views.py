@@ -3,8 +3,8 @@ none, and the service may have had another engine."""
 
 from __future__ import annotations
 
+from quorumshift.report.execution_data import Document
 from quorumshift.report.guard_view import MARK, GuardView
-from quorumshift.report.reading import Document
 from quorumshift.report.view import View
 
 

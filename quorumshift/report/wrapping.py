@@ -12,7 +12,7 @@ import sys
 import unicodedata
 from typing import TextIO
 
-from quorumshift.domain.text import one_line, page
+from quorumshift.domain.text import escape_control_characters, one_line
 
 WIDTH = 100
 _NARROWEST = 60
@@ -56,7 +56,7 @@ def length(text: str) -> int:
     return sum(2 if unicodedata.east_asian_width(letter) in ("W", "F") else 1 for letter in letters)
 
 
-def folded(head: str, text: str, columns: int = 0) -> list[str]:
+def wrap_with_prefix(head: str, text: str, columns: int = 0) -> list[str]:
     """``head`` and ``text`` as lines of at most so many columns; by default 100, or fewer in a
     narrow terminal. The text is indented by the width of ``head``. It is escaped first, because
     that makes it longer."""
@@ -73,32 +73,38 @@ def folded(head: str, text: str, columns: int = 0) -> list[str]:
 
 
 def fold_with_log(head: str, text: str, columns: int = 0) -> list[str]:
-    """Like :func:`folded`, but keep the lines of a quoted log apart. They start with a bar."""
+    """Like :func:`wrap_with_prefix`, but keep the lines of a quoted log apart. They start with a bar."""
     first, *others = re.split(r"\n(\| .*)", text)
     indent = " " * length(head)
-    indented = [line for part in others for line in folded(indent, part.lstrip(), columns)]
-    return folded(head, first, columns) + indented
+    indented = [
+        line for part in others for line in wrap_with_prefix(indent, part.lstrip(), columns)
+    ]
+    return wrap_with_prefix(head, first, columns) + indented
 
 
 def shortened(text: str, columns: int) -> str:
     """One escaped line with as many whole words as fit, and an ellipsis for the others."""
     line = one_line(text)
-    return line if length(line) <= columns else f"{folded('', line, columns - 2)[0]} …"
+    return line if length(line) <= columns else f"{wrap_with_prefix('', line, columns - 2)[0]} …"
 
 
-def fitted(text: str, stream: TextIO) -> str:
+def wrap_for_terminal(text: str, stream: TextIO) -> str:
     """Escape text, and fold its sentences if ``stream`` is a terminal. A line with an indent or
     with columns is laid out already, and stays."""
     columns = columns_of(stream)
     lines = []
-    for line in page(text).split("\n"):
+    for line in escape_control_characters(text).split("\n"):
         is_sentence = "  " not in line
-        lines += folded("", line, columns) if is_sentence and 0 < columns < length(line) else [line]
+        lines += (
+            wrap_with_prefix("", line, columns)
+            if is_sentence and 0 < columns < length(line)
+            else [line]
+        )
     return "\n".join(lines)
 
 
 def log_line(head: str, text: str, stream: TextIO) -> str:
     """An escaped entry of a log. It is one line, unless ``stream`` is too narrow a terminal."""
     if columns := columns_of(stream):
-        return "\n".join(folded(head, text, columns)) or head
+        return "\n".join(wrap_with_prefix(head, text, columns)) or head
     return head + one_line(text)

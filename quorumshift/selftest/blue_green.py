@@ -10,7 +10,7 @@ from quorumshift import registry
 from quorumshift.ports.system import Clock
 from quorumshift.probe.account import AccountProbes
 from quorumshift.probe.sandbox.codedeploy import sandbox_for
-from quorumshift.selftest import judge, safeguards
+from quorumshift.selftest import assertions, safeguards
 from quorumshift.selftest.diagnostics import Diagnostics
 from quorumshift.selftest.network import Network
 from quorumshift.selftest.observer import Observer
@@ -40,7 +40,9 @@ class BlueGreenSteps:
             answers[name] = probes.ask(name).answer
             after = self.observer.observe()  # raises if the time limit has scaled the service in
             step = safeguards.grade(name, answers, groups)
-            yield step if step.grade is Grade.OK else judge.unless_disturbed(step, before, after)
+            yield (
+                step if step.grade is Grade.OK else assertions.unless_disturbed(step, before, after)
+            )
 
     def _note(self, text: str) -> None:
         self.diagnostics.note("Probe timeline", text)

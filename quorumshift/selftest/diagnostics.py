@@ -11,12 +11,12 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.config.settings import evidence_group
-from quorumshift.domain.data import from_json
 from quorumshift.domain.logged_action import LoggedAction
+from quorumshift.domain.serialization import from_json
 from quorumshift.guard.aws.action_log import STREAM
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.inbox import Inbox
@@ -82,7 +82,7 @@ class Diagnostics:
             for line in islice(read(), _MOST_LINES):
                 lines[line] = None
         except Exception as error:  # noqa: BLE001 # the verdict must still be reported
-            if not (isinstance(error, ClientError) and code(error) in _ABSENT):
+            if not (isinstance(error, ClientError) and aws_error_code(error) in _ABSENT):
                 self._errors[source] = f"{type(error).__name__}: {error}"
 
     def _service_events(self) -> Iterator[Line]:
@@ -102,7 +102,7 @@ class Diagnostics:
 
     def _function_errors(self) -> Iterator[Line]:
         logs, group = self._account.client("logs"), self._names.guard.shared_logs
-        for event in every(logs.filter_log_events, "events", logGroupName=group):
+        for event in paginate(logs.filter_log_events, "events", logGroupName=group):
             if _PROBLEM.search(event["message"]):
                 yield event["timestamp"] / 1000, _without_ids(event["message"])
 
@@ -111,7 +111,7 @@ class Diagnostics:
         steps, guard = self._account.client("stepfunctions"), self._names.guard
         for machine in (guard.deploy, guard.handover):
             arn = self._account.arn("states", f"stateMachine:{machine}")
-            executions = every(steps.list_executions, "executions", stateMachineArn=arn)
+            executions = paginate(steps.list_executions, "executions", stateMachineArn=arn)
             for execution in islice(executions, _MOST_EXECUTIONS):
                 yield from _failures(steps, execution["executionArn"])
 
@@ -128,7 +128,7 @@ def _action(line: LoggedAction) -> str:
 
 def _failures(steps: Any, execution: str) -> Iterator[Line]:
     state = ""
-    history = every(steps.get_execution_history, "events", executionArn=execution)
+    history = paginate(steps.get_execution_history, "events", executionArn=execution)
     for event in filter(None, map(read_event, history)):
         state = event.state or state
         if event.error:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from quorumshift.config import load
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.selftest import judge
+from quorumshift.selftest import assertions
 from quorumshift.selftest.diagnostics import Diagnostics
 from quorumshift.selftest.nodes import Nodes
 from quorumshift.selftest.observation import Observation, Version
@@ -63,25 +63,25 @@ class GuardSteps:
         self._install(ready_container)
         inbox = self.diagnostics.inbox = self.sandbox.subscribe()
         installed = self._until_locks(len(names.services))
-        yield judge.installation(first, installed, self._locks(installed))
+        yield assertions.installation(first, installed, self._locks(installed))
 
         deployed = self._deploy(Version.GOOD, installed, DEPLOYMENT_SECONDS)
-        yield judge.good_version(installed, deployed)
-        self.observer.until(lambda _: inbox.has(judge.DEPLOYED), MESSAGE_SECONDS)
+        yield assertions.good_version(installed, deployed)
+        self.observer.until(lambda _: inbox.has(assertions.DEPLOYED), MESSAGE_SECONDS)
 
         rolled_back = self._deploy(Version.BAD, deployed, DEPLOYMENT_SECONDS)
-        yield judge.bad_version(deployed, rolled_back)
-        self.observer.until(lambda _: inbox.has(judge.ROLLED_BACK), MESSAGE_SECONDS)
-        yield judge.messages(inbox.titles)
+        yield assertions.bad_version(deployed, rolled_back)
+        self.observer.until(lambda _: inbox.has(assertions.ROLLED_BACK), MESSAGE_SECONDS)
+        yield assertions.messages(inbox.titles)
 
         self.diagnostics.collect()  # uninstalling deletes the guard's logs
         self.tell("uninstalling the guard")
         self._run(["uninstall", "--yes", "--guard", names.root])
         uninstalled = self._until_locks(0)
-        yield judge.uninstallation(rolled_back, uninstalled, self._locks(uninstalled))
+        yield assertions.uninstallation(rolled_back, uninstalled, self._locks(uninstalled))
 
         last = self._deploy(Version.UNGUARDED, uninstalled, REST_SECONDS)
-        yield judge.unguarded(uninstalled, last)
+        yield assertions.unguarded(uninstalled, last)
 
     def _install(self, ready_container: str) -> None:
         names = self.sandbox.names
@@ -118,7 +118,7 @@ class GuardSteps:
         def is_over(observation: Observation) -> bool:
             rests = any(observation.rests_on(sound) for sound in {*Version} - {Version.BAD})
             has_ended = rests and bool(observation.reached_by(version))
-            return has_ended or judge.most_down(before, observation) > 1
+            return has_ended or assertions.most_down(before, observation) > 1
 
         return self.observer.until(is_over, seconds)
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
-from quorumshift.selftest import judge
+from quorumshift.selftest import assertions
 from quorumshift.selftest.nodes import Lock, Nodes
 from quorumshift.selftest.observation import Observation, Version
 from quorumshift.selftest.observer import Observer
@@ -48,18 +48,18 @@ class LockSteps:
         renewed = self.nodes.lock(task, MOST_MINUTES)
         held = self.observer.until(stops, WATCH_SECONDS)
         if stops(held):
-            yield judge.lock(held, task, None)
+            yield assertions.lock(held, task, None)
             return
         self.tell("unlocking the task")
         released_at = self.nodes.release(task)
         released = self.observer.until(stops, STOP_SECONDS)
         stopping = released.task(task).stopping
         stop_seconds = None if stopping is None else stopping - released_at
-        yield judge.lock(held, task, stop_seconds)
-        yield judge.renewal(renewed.refusal, renewed.until - lock.until)
-        yield judge.release(stop_seconds, released.at - released_at)
+        yield assertions.lock(held, task, stop_seconds)
+        yield assertions.renewal(renewed.refusal, renewed.until - lock.until)
+        yield assertions.release(stop_seconds, released.at - released_at)
         replaced = self.observer.until_rest(lambda now: now.task(task).exited is not None)
-        yield judge.overlap(replaced.task(task), replaced.running(self.service)[0])
+        yield assertions.overlap(replaced.task(task), replaced.running(self.service)[0])
 
     def readiness(self) -> StepResult:
         """Watch the health of the non-essential container that :meth:`deployment` added."""
@@ -70,12 +70,12 @@ class LockSteps:
         def is_over(observation: Observation) -> bool:
             current = observation.task(task.arn)
             statuses.append(current.health.get(TOGGLE, "not running"))
-            return not current.runs or judge.changed_both_ways(statuses)
+            return not current.runs or assertions.changed_both_ways(statuses)
 
         last = self.observer.until(is_over, HEALTH_SECONDS).task(task.arn)
         if not last.runs:  # ECS would also stop its replacements, and disturb the later steps
             self._redeploy()
-        return judge.readiness(last, statuses)
+        return assertions.readiness(last, statuses)
 
     def rollback(self, *, deregistered: bool) -> Iterator[StepResult]:
         """Have ECS roll back a deployment that waits, and see whether it still wants the task."""
@@ -103,7 +103,7 @@ class LockSteps:
             refusal = f"it was still in progress after {STOP_SECONDS:.0f} s"
         refusal = (deployment and self.nodes.rollback_failure(deployment)) or refusal
         seconds = reverted.at - requested
-        yield judge.rollback(last.task(task), refusal, seconds, deregistered=deregistered)
+        yield assertions.rollback(last.task(task), refusal, seconds, deregistered=deregistered)
         if refusal or not last.task(task).runs:  # ECS may be unable to start that revision
             self._redeploy()
 
@@ -116,7 +116,7 @@ class LockSteps:
         after = self.observer.until(
             lambda now: bool(refusal) or not now.task(task).runs, WATCH_SECONDS
         )
-        yield judge.deletion(after.task(task), refusal, after.at - before.at)
+        yield assertions.deletion(after.task(task), refusal, after.at - before.at)
 
     def _redeploy(self) -> None:
         (revision,) = self.nodes.deploy([self.service], Version.FIRST)

@@ -8,7 +8,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.domain.errors import InvalidRequest
 
 _MOST_SUBNETS = 3
@@ -30,9 +30,11 @@ def choose_network(ec2: Any, named: Sequence[str], *, load_balancer: bool = Fals
     try:
         subnets = ec2.describe_subnets(**which)["Subnets"]
     except ClientError as error:
-        if not code(error).startswith("InvalidSubnet"):
+        if not aws_error_code(error).startswith("InvalidSubnet"):
             raise
-        raise InvalidRequest(f"--subnet: {message(error)}; check the ID and the region") from None
+        raise InvalidRequest(
+            f"--subnet: {aws_error_message(error)}; check the ID and the region"
+        ) from None
     if not subnets:
         raise InvalidRequest(
             "this region has no default VPC; use --subnet to choose a subnet from which tasks can "
@@ -51,7 +53,7 @@ def choose_network(ec2: Any, named: Sequence[str], *, load_balancer: bool = Fals
             )
     used = sorted(subnets, key=lambda subnet: subnet["AvailabilityZone"])[:_MOST_SUBNETS]
     of_vpc = [{"Name": "vpc-id", "Values": [vpc]}]
-    tables = list(every(ec2.describe_route_tables, "RouteTables", "NextToken", Filters=of_vpc))
+    tables = list(paginate(ec2.describe_route_tables, "RouteTables", "NextToken", Filters=of_vpc))
     public = any(_is_public(subnet, tables) for subnet in used)
     return Network(vpc, tuple(subnet["SubnetId"] for subnet in used), public)
 

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.observation import Version
@@ -119,7 +119,7 @@ def _refusal(call: Callable[[], object]) -> str:
     try:
         call()
     except ClientError as error:
-        if code(error) not in _ANSWERS:
+        if aws_error_code(error) not in _ANSWERS:
             raise
-        return message(error).rstrip(".")
+        return aws_error_message(error).rstrip(".")
     return ""

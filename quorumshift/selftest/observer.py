@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from email.utils import parsedate_to_datetime
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, every
+from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.causes import NO_CAPACITY
@@ -33,7 +33,7 @@ def describe_tasks(ecs: Any, cluster: str, also: set[str]) -> list[dict[str, Any
     """Describe all tasks that ECS lists in a cluster, and ``also`` these."""
     arns = set(also)
     for status in ("RUNNING", "STOPPED"):
-        arns.update(every(ecs.list_tasks, "taskArns", cluster=cluster, desiredStatus=status))
+        arns.update(paginate(ecs.list_tasks, "taskArns", cluster=cluster, desiredStatus=status))
     return [
         task
         for some in chunks(sorted(arns), _MOST_DESCRIBED)

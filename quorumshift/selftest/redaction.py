@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from quorumshift.probe.questions import Left
+from quorumshift.probe.questions import LeftoverResource
 from quorumshift.selftest.names import PATTERN
 from quorumshift.selftest.result import DiagnosticLog, SelftestResult
 
@@ -47,7 +47,10 @@ def redacted(result: SelftestResult, own_image: str) -> SelftestResult:
         result,
         steps=tuple(replace(step, observed=clean(step.observed)) for step in result.steps),
         error=clean(result.error),
-        left=tuple(Left(left.what, clean(left.why), clean(left.command)) for left in result.left),
+        left=tuple(
+            LeftoverResource(left.what, clean(left.why), clean(left.command))
+            for left in result.left
+        ),
         causes=tuple(replace(cause, evidence=clean(cause.evidence)) for cause in result.causes),
         diagnostics=tuple(map(clean_log, result.diagnostics)),
     )

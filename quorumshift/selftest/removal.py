@@ -11,14 +11,14 @@ from typing import Any, NamedTuple, TypeVar
 
 from quorumshift import registry
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import chunks, every
+from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.config import Environment
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.stacks import Stacks
 from quorumshift.ports.system import Clock
-from quorumshift.probe.questions import Left
+from quorumshift.probe.questions import LeftoverResource
 from quorumshift.probe.sandbox.codedeploy import delete_application
-from quorumshift.probe.sandbox.surroundings import (
+from quorumshift.probe.sandbox.infrastructure import (
     Removals,
     StillThere,
     delete_family,
@@ -58,7 +58,7 @@ class Resource(NamedTuple):
 
 def find_runs(ecs: Any) -> list[RunNames]:
     """List the self-tests of a region: the clusters that have both our name and our tag."""
-    names = (arn.rpartition("/")[2] for arn in every(ecs.list_clusters, "clusterArns"))
+    names = (arn.rpartition("/")[2] for arn in paginate(ecs.list_clusters, "clusterArns"))
     return [
         RunNames.tagged(cluster["clusterName"], tag["value"])
         for some in chunks(sorted(filter(PATTERN.fullmatch, names)), _MOST_DESCRIBED)
@@ -138,9 +138,9 @@ class Remover:
             delete = partial(delete_application, client("codedeploy"), name)
             self.expect(Resource(Layer.SERVICES, f"the CodeDeploy application {name}", delete))
 
-    def remove(self) -> tuple[Left, ...]:
+    def remove(self) -> tuple[LeftoverResource, ...]:
         """Delete what is noted, and return what is left."""
-        left: dict[Layer, tuple[Left, ...]] = {}
+        left: dict[Layer, tuple[LeftoverResource, ...]] = {}
         for layer, removals in self._layers.items():
             is_needed = any(left.values()) if layer is Layer.CLUSTER else left.get(Layer.SERVICES)
             if self.interrupted or is_needed:
@@ -203,7 +203,9 @@ class Remover:
         bucket.keep_only(None)
         # A function's last lines can create its log group again.
         logs, prefix = self.client("logs"), f"/aws/lambda/{self.names.root}-"
-        for group in list(every(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)):
+        for group in list(
+            paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)
+        ):
             logs.delete_log_group(logGroupName=group["logGroupName"])
 
     def _stop_tasks(self) -> None:

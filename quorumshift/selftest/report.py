@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorumshift.domain.text import and_list, counted, markdown, one_line
-from quorumshift.probe.questions import Left
-from quorumshift.report.wrapping import folded
+from quorumshift.probe.questions import LeftoverResource
+from quorumshift.report.wrapping import wrap_with_prefix
 from quorumshift.selftest.names import RunNames
 from quorumshift.selftest.network import Network
 from quorumshift.selftest.result import CauseKind, DiagnosticLog, SelftestResult, SelftestVerdict
@@ -65,7 +65,9 @@ def announcement(names: RunNames, network: Network, image: str, clean: str) -> s
         "takes": f"an estimated {estimate}",
         "if killed": f"run `{clean}` to delete what's left. {if_killed}",
     }
-    return "\n".join(line for head, text in rows.items() for line in folded(f"{head:<10}", text))
+    return "\n".join(
+        line for head, text in rows.items() for line in wrap_with_prefix(f"{head:<10}", text)
+    )
 
 
 def as_text(result: SelftestResult) -> str:
@@ -74,22 +76,22 @@ def as_text(result: SelftestResult) -> str:
     width = max((len(step.name) for step in result.steps), default=0)
     for step in result.steps:
         head = f"{step.grade.name:<4} {step.name:<{width}} "
-        lines += folded(head, f"{step.observed} {step.follows}".strip())
+        lines += wrap_with_prefix(head, f"{step.observed} {step.follows}".strip())
     lines.append("")
     for sentence in (_conclusion(result), *_causes(result), *_remarks(result)):
-        lines += folded("", sentence)
+        lines += wrap_with_prefix("", sentence)
     if result.left:
         lines.append(left_as_text(result.left))
     return "\n".join(lines).strip()
 
 
-def left_as_text(left: Sequence[Left]) -> str:
+def left_as_text(left: Sequence[LeftoverResource]) -> str:
     """List the resources that couldn't be removed, and the command that retries."""
     lines = ["These resources could not be removed:"]
     for resource in left:
-        lines += folded("  ", f"{resource.what}: {resource.why}")
+        lines += wrap_with_prefix("  ", f"{resource.what}: {resource.why}")
     for command in dict.fromkeys(resource.command for resource in left):
-        lines += folded("", f"Fix the cause, then run `{command}`.")
+        lines += wrap_with_prefix("", f"Fix the cause, then run `{command}`.")
     return "\n".join(lines)
 
 

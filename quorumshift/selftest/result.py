@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from quorumshift.probe.questions import Left
+from quorumshift.probe.questions import LeftoverResource
 
 
 class Grade(StrEnum):
@@ -147,7 +147,7 @@ class SelftestResult:
     tasks: tuple[TaskTimes, ...]
     not_tested: tuple[str, ...]
     stays: tuple[str, ...]
-    left: tuple[Left, ...]
+    left: tuple[LeftoverResource, ...]
     engine: str = ""
     causes: tuple[Cause, ...] = ()
     diagnostics: tuple[DiagnosticLog, ...] = ()
@@ -162,4 +162,4 @@ class SelftestCleaning:
     """
 
     found: tuple[str, ...]
-    left: tuple[Left, ...]
+    left: tuple[LeftoverResource, ...]

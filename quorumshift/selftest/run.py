@@ -15,7 +15,7 @@ from quorumshift.domain.releases import VERSION
 from quorumshift.domain.text import one_line
 from quorumshift.logs import location_of
 from quorumshift.ports.system import Clock
-from quorumshift.selftest import judge, report
+from quorumshift.selftest import assertions, report
 from quorumshift.selftest.blue_green import BlueGreenSteps
 from quorumshift.selftest.causes import likely_causes
 from quorumshift.selftest.diagnostics import Diagnostics
@@ -88,7 +88,7 @@ class Selftest:
                 interrupted = True
             finally:
                 left = self.remover.remove()
-        verdict = judge.verdict(steps, finished=not error)
+        verdict = assertions.verdict(steps, finished=not error)
         # A probe's timeline is its measurement, so it's worth reporting even after a pass.
         logs = diagnostics.logs() if has_problem or names.engine else ()
         lines = [error, *(entry.text for log in logs for entry in log.entries)]

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, GUARDS, PROTECTED, PROTECTS, ROLLBACK
-from quorumshift.selftest.judge import RUN_AGAIN
+from quorumshift.selftest.assertions import RUN_AGAIN
 from quorumshift.selftest.result import Grade, StepResult
 
 

@@ -11,8 +11,8 @@ from typing import Any
 from quorumshift.adapters.aws.account import Account
 from quorumshift.domain.request.images import private_registry, repository_of
 from quorumshift.ports.system import Clock
+from quorumshift.probe.sandbox.infrastructure import Workload, allowing, once_role_is_known
 from quorumshift.probe.sandbox.service import EcsSandbox
-from quorumshift.probe.sandbox.surroundings import Workload, allowing, once_role_is_known
 from quorumshift.selftest.inbox import Inbox
 from quorumshift.selftest.names import TAG, RunNames
 from quorumshift.selftest.network import Network

@@ -11,7 +11,7 @@ from dataclasses import replace
 from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
+from quorumshift.config.keys import LEARNERS, TRANSFER, ConfigExtension
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.domain.handover.steps import StepKind
-    from quorumshift.guard.model.versions import OneWay
+    from quorumshift.guard.model.versions import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
 
@@ -59,9 +59,9 @@ class ServerKind:
     # Configuration
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         """Return the kind's configuration keys, defaults and rules, from its module ``config``."""
-        return OwnKeys()
+        return ConfigExtension()
 
     counts_votes = True
     """Whether a quorum is seen. Otherwise any size will do, and a service may run several nodes
@@ -116,7 +116,7 @@ class ServerKind:
         leader is drained of its leadership."""
         return frozenset()
 
-    def one_way(self, settings: Settings) -> OneWay | None:
+    def one_way(self, settings: Settings) -> IrreversibleUpgrades | None:
         """Return the upgrades that cannot be rolled back, by the server's makers."""
         return None
 

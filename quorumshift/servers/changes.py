@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
     RaftMember,
     RaftView,
 )
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.servers.statuses import (
     NodeStatus,
-    NoStatus,
+    UnreachableReason,
     find,
     leader_of,
     voters_of,
@@ -59,13 +59,13 @@ class Changes(ABC):
         """See ``ports.RaftControl``."""
 
     @abstractmethod
-    def _ask(self, address: str) -> NodeStatus | NoStatus:
+    def _ask(self, address: str) -> NodeStatus | UnreachableReason:
         """Return the node's own status, or why there is none."""
 
     def why_unreachable(self, address: str) -> str:
         """See ``ports.CheckedRaft``."""
         status = self._ask(address)
-        return status.why if isinstance(status, NoStatus) else ""
+        return status.why if isinstance(status, UnreachableReason) else ""
 
     @abstractmethod
     def _send(self, change: Change, address: str) -> JsonResponse:
@@ -122,7 +122,7 @@ class Changes(ABC):
             raise Transient(f"Cannot {what}: {no_leader(view)} {LOOK_AGAIN}")
         _, target = find(raft_id, view)
         votes = target and raft_id in voters_of(view.members)
-        if votes and isinstance(silence := self._ask(target), NoStatus):
+        if votes and isinstance(silence := self._ask(target), UnreachableReason):
             raise Transient(stalls(what, silence.why))
         change = Change(what, path, body, lambda view: leader_of(view) == raft_id)
         self._make(change, [leads_at], observe_at=via)
@@ -162,4 +162,4 @@ def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
 def shows(done: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
     """Return a test of whether a view proves a membership change. Only a confirmed list does: any
     other may be older than the change."""
-    return lambda view: view.membership is Membership.CONFIRMED and done(view.members)
+    return lambda view: view.membership is MemberListSource.CONFIRMED and done(view.members)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.domain.recovery.quorum_recovery import ManualStep
 
 FILE = "snapshot.db"
 

@@ -9,11 +9,11 @@ from dataclasses import dataclass, replace
 
 from quorumshift.adapters.connection import has_port
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
 )
 from quorumshift.domain.errors import MissingResource, Transient
 
@@ -35,7 +35,7 @@ def leader_of(view: RaftView) -> str | None:
     return leaders.pop() if len(leaders) == 1 else None
 
 
-def find(raft_id: str | None, view: RaftView) -> tuple[Report | None, str]:
+def find(raft_id: str | None, view: RaftView) -> tuple[MemberStatus | None, str]:
     """This member's report and address.
 
     The address is where the node answers. An unreachable member has no report, and the address in
@@ -67,12 +67,12 @@ class NodeStatus:
 
     address: str
     cluster: str
-    report: Report
+    report: MemberStatus
     members: tuple[RaftMember, ...] | None
 
 
 @dataclass(frozen=True, slots=True)
-class NoStatus:
+class UnreachableReason:
     """Why a node counts as unreachable.
 
     ``why``: the reason, for the operator.
@@ -118,24 +118,28 @@ def ip_address(host: str) -> str | None:
         return None
 
 
-def reports(statuses: Sequence[NodeStatus]) -> dict[str, Report]:
+def reports(statuses: Sequence[NodeStatus]) -> dict[str, MemberStatus]:
     """Reports by address. A removed member still reports its own id, and so does a new node at
     the address of an old one."""
     return {one.address: one.report for one in statuses}
 
 
-def unasked(addresses: Sequence[str], refresh: Callable[[float], None]) -> RaftView | None:
+def view_if_unqueryable(
+    addresses: Sequence[str], refresh: Callable[[float], None]
+) -> RaftView | None:
     """Return the view if no node can be queried; ``None``: they can. ``refresh``: gets the
     credentials for so many seconds, as :meth:`~quorumshift.adapters.access.Access.refresh` does."""
     if not addresses:
-        return RaftView((), Membership.UNKNOWN, {}, ("There are no node addresses to query.",))
+        return RaftView(
+            (), MemberListSource.UNKNOWN, {}, ("There are no node addresses to query.",)
+        )
     try:
         refresh(_OBSERVATION_SECONDS)
     except Transient as error:
-        return RaftView((), Membership.UNKNOWN, {}, (f"Could not query the nodes: {error}.",))
+        return RaftView((), MemberListSource.UNKNOWN, {}, (f"Could not query the nodes: {error}.",))
     except MissingResource as error:
         limits = (f"{error}.",)
-        return RaftView((), Membership.UNKNOWN, {}, ("Could not query the nodes.",), limits)
+        return RaftView((), MemberListSource.UNKNOWN, {}, ("Could not query the nodes.",), limits)
     return None
 
 
@@ -148,11 +152,11 @@ def unconfirmed(
     because = "; ".join(unreachable) or "all nodes responded to the status request"
     if not own:
         text = f"No voter returned the member list ({because})."
-        return RaftView((), Membership.UNKNOWN, reports(statuses), (text,), unsupported)
+        return RaftView((), MemberListSource.UNKNOWN, reports(statuses), (text,), unsupported)
     freshest = max(own, key=lambda entry: entry[:2])[2]
     members, warnings = with_addresses(freshest.members or (), statuses)
     warnings = (own_list(freshest.address, because), *warnings)
-    return RaftView(members, Membership.LOCAL, reports(statuses), warnings, unsupported)
+    return RaftView(members, MemberListSource.LOCAL, reports(statuses), warnings, unsupported)
 
 
 def self_bootstrapped(statuses: Sequence[NodeStatus], hint: str = "") -> dict[str, str]:
@@ -187,7 +191,7 @@ def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
     )
 
 
-def tls_troubles(unreachable: Sequence[NoStatus]) -> Iterator[str]:
+def tls_troubles(unreachable: Sequence[UnreachableReason]) -> Iterator[str]:
     """Yield a sentence, with its remedy, for each TLS problem that makes nodes unreachable."""
     if secure := [one.tls_at for one in unreachable if one.tls_at]:
         yield (

@@ -11,12 +11,12 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws import functions, listener_guard
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.config import Configuration
 from quorumshift.domain.cluster.state import parse_cluster_state
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.serialization import to_json
 from quorumshift.names import REVISIONS_IN_USE, TRY_HEALTH_CHECK
 from quorumshift.states import OBSERVE
 from quorumshift.updates.model import HealthCheck, Revision
@@ -86,7 +86,7 @@ class AwsRunningService:
                 cluster=self._names.cluster, services=[self._names.service]
             )["services"]
         except ClientError as error:
-            if code(error) == "ClusterNotFoundException":
+            if aws_error_code(error) == "ClusterNotFoundException":
                 return {}
             raise
         return next((service for service in services if service["status"] == "ACTIVE"), {})
@@ -132,7 +132,7 @@ class AwsRunningService:
                 FunctionName=function, Payload=payload
             )
         except ClientError as error:
-            if code(error) == "ResourceNotFoundException":
+            if aws_error_code(error) == "ResourceNotFoundException":
                 raise ObservationFailed(
                     f"the Lambda function {function} does not exist. {_UPDATE_FIRST}"
                 ) from error

@@ -10,7 +10,7 @@ from quorumshift.domain.deployment.approval import (
     HANDOVER,
     HANDOVER_MINUTES,
     TRAFFIC,
-    Pause,
+    ApprovalPoint,
     answered,
     approval_of,
     asking,
@@ -91,7 +91,7 @@ class Approver:
     answers: HookAnswers
     handovers: Handovers
     clock: Clock
-    after_approval: Callable[[Pause], str]
+    after_approval: Callable[[ApprovalPoint], str]
 
     def find_pending_pause(self, deployment: str) -> str:
         """Return the name of the pause at which a deployment awaits approval, or an empty
@@ -102,12 +102,12 @@ class Approver:
     def decide(
         self,
         deployment: str,
-        pause: Pause | None = None,
+        pause: ApprovalPoint | None = None,
         *,
         approved: bool,
         who: str,
         comment: str = "",
-    ) -> tuple[Pause, HookResult]:
+    ) -> tuple[ApprovalPoint, HookResult]:
         """Approve or reject a deployment, by default at its latest pause. An earlier decision is
         delivered again, in case it was lost.
 
@@ -143,7 +143,7 @@ class Approver:
             self.handovers.start(deployment, approval.question, Colour.GREEN)
         return approval.pause, decision
 
-    def _wait_for_first_decision(self, deployment: str, pause: Pause) -> HookResult:
+    def _wait_for_first_decision(self, deployment: str, pause: ApprovalPoint) -> HookResult:
         """Wait until the evidence log shows a decision for this pause, and return the first one.
 
         The log is eventually consistent, so another operator's decision may precede ours.

@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.degraded import plan_repair
-from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader, Handovers
@@ -65,5 +65,5 @@ class BlueRepair:
 
     def _may_change_votes(self, deployment: str) -> bool:
         """Return whether the deployment is still running and no handover is moving its votes."""
-        is_running = self.deployments.brief(deployment).progress is Progress.RUNNING
+        is_running = self.deployments.brief(deployment).progress is DeploymentStatus.RUNNING
         return is_running and not self.handovers.state(deployment).running

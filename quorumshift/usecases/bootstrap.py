@@ -20,7 +20,7 @@ from quorumshift.domain.recovery.bootstrap import (
     name_nodes,
     plan_bootstrap,
 )
-from quorumshift.domain.recovery.lone_restart import RecoveryPlan, plan_recovery
+from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan, plan_recovery
 from quorumshift.logs import logger
 from quorumshift.ports.raft import BootstrapStore, BootstrapTasks
 from quorumshift.ports.system import Clock, Notifier, SentMessages

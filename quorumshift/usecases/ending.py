@@ -11,10 +11,10 @@ from typing import TypeVar
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.approval import may_be_final, must_go_on
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop, may_be_final
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.marks import build_mark
-from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
+from quorumshift.domain.deployment.metadata import hash_execution_id
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
 from quorumshift.domain.deployment.serving import Serving, who_serves
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
 from quorumshift.domain.handover.locks import unneeded_locks
@@ -181,7 +181,7 @@ class Finalizer:
         if deployment is None:
             return "" if self.deployments.active() is not None else self._give_back(seen)
         described, over = describe_with_superseded_reason(self.deployments, deployment)
-        if over or described.progress is Progress.RUNNING:
+        if over or described.progress is DeploymentStatus.RUNNING:
             return over or f"Tasks remain locked because {deployment} is still in progress"
         return self._give_back(seen)
 
@@ -196,7 +196,7 @@ class Finalizer:
         self.locks.keep_needed(seen)
         return ""
 
-    def needs_votes_back(self, deployment: str, was: Progress | None) -> bool:
+    def needs_votes_back(self, deployment: str, was: DeploymentStatus | None) -> bool:
         """Whether the votes must be moved back to blue.
 
         ``was``: the deployment's progress when it was found; a running one may have begun to move
@@ -206,7 +206,7 @@ class Finalizer:
         described, over = describe_with_superseded_reason(self.deployments, deployment)
         if over or self._is_final(described):
             return False
-        if was is Progress.RUNNING:
+        if was is DeploymentStatus.RUNNING:
             return True
         if is_left_on_green(described, self.observer):
             return False
@@ -218,11 +218,11 @@ class Finalizer:
         if deployment is None:
             return False
         described = self.deployments.describe(deployment)
-        if described.progress is Progress.RUNNING:
+        if described.progress is DeploymentStatus.RUNNING:
             return True
         if find_other_deployment(self.deployments, deployment, described.undone_by):
             return False
-        has_succeeded = described.progress is Progress.SUCCEEDED
+        has_succeeded = described.progress is DeploymentStatus.SUCCEEDED
         if not (has_succeeded or is_left_on_green(described, self.observer)):
             return left_behind(self.observer.observe(deployment), self.policy)
         if self.scaling.suspended_for() == deployment:
@@ -250,18 +250,18 @@ class Finalizer:
             if notes
             else "Nothing was touched"
         )
-        build = _try(notes, lambda: self.builds.stop(build_mark(execution)))
+        build = _try(notes, lambda: self.builds.stop(hash_execution_id(execution)))
         notes += [f"Build {build} was still running and has been stopped"] if build else []
         return CleanupResult(False, ". ".join([*notes, touched]))
 
     def _is_final(self, deployment: Deployment) -> bool:
         if may_be_final(deployment):
-            return must_go_on(deployment, self.observer.observe(deployment.id))
+            return is_unsafe_to_stop(deployment, self.observer.observe(deployment.id))
         # Blue may be stopping. A cluster that cannot be observed does not delay the stop.
-        running = deployment.progress is Progress.RUNNING
+        running = deployment.progress is DeploymentStatus.RUNNING
         handed_over = deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
         may_lack_blue = running and (handed_over or deployment.allows_degraded)
-        return may_lack_blue and must_go_on(
+        return may_lack_blue and is_unsafe_to_stop(
             deployment, _try([], lambda: self.observer.observe(deployment.id))
         )
 
@@ -273,20 +273,20 @@ class Finalizer:
         )
         if self._is_final(described):
             return goes_on
-        if described.progress is Progress.RUNNING:
+        if described.progress is DeploymentStatus.RUNNING:
             self.deployments.stop(deployment)
             described = self.deployments.describe(
                 deployment
             )  # it may have succeeded a moment before
             if described.unstoppable:
                 return goes_on
-            if described.progress is not Progress.SUCCEEDED:
+            if described.progress is not DeploymentStatus.SUCCEEDED:
                 self.scaling.resume(deployment)  # nobody else will
                 return (
                     f"Deployment {deployment} was still in progress and is being stopped and "
                     "rolled back. No execution is monitoring the rollback"
                 )
-        if described.progress is Progress.SUCCEEDED:
+        if described.progress is DeploymentStatus.SUCCEEDED:
             return f"Deployment {deployment} had already succeeded and was not rolled back"
         if described.undone_by and self.deployments.active() == described.undone_by:
             # clean_up leaves this to the execution that follows the rollback, and there is none.

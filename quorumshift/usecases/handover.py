@@ -7,19 +7,19 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import cast
 
-from quorumshift.domain.cluster.copies import Agreement, kept_by_alarm
 from quorumshift.domain.cluster.health import Decision, health_of, termination_guard
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.replica_consistency import Agreement, kept_by_alarm
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.marks import DEGRADED_ROLLBACK
-from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
+from quorumshift.domain.deployment.metadata import DEGRADED_ROLLBACK
+from quorumshift.domain.deployment.progress import WAS_STOPPED, DeploymentStatus, HookResult
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
+from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import comma_list
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader, Evidence
@@ -112,7 +112,7 @@ class Handover:
             )
         details = self._deployments.brief(deployment)
         superseded_reason = why_superseded(self._deployments, details)
-        stopped = details.progress is not Progress.RUNNING
+        stopped = details.progress is not DeploymentStatus.RUNNING
         if stopped and not (superseded_reason or details.undone_by):
             superseded_reason = self._explain_if_left_on_green(deployment)
         return ClusterState(
@@ -251,7 +251,7 @@ class Handover:
         superseded_reason = why_superseded(self._deployments, details)
         if superseded_reason != state.superseded:
             return superseded_reason or f"{deployment} is managing the voters again"
-        if (details.progress is not Progress.RUNNING) != state.stopped:
+        if (details.progress is not DeploymentStatus.RUNNING) != state.stopped:
             return f"{deployment} has ended since the last poll ({details.progress.value})"
         return None
 

@@ -14,16 +14,16 @@ from typing import Any
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.checks import is_due
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused
+from quorumshift.domain.serialization import to_json
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscovery
 from quorumshift.ports.traffic import Probe, TrialRoute
+from quorumshift.usecases.custom_checks import OwnChecks
 from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
-from quorumshift.usecases.own_checks import OwnChecks
 from quorumshift.usecases.vote_locks import VoteLocks
 
 _REQUESTS_PER_TASK = 3

@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.progress import REQUEST_DETAILS_KEY, HookResult, at_step
 from quorumshift.domain.errors import Transient
+from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Evidence, HookAnswers
 from quorumshift.usecases.retries import RetryBudget

@@ -10,7 +10,7 @@ from itertools import takewhile
 from typing import Any
 
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.notices import (
     HEALTH,
@@ -31,7 +31,7 @@ from quorumshift.domain.maintenance.plan import (
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import nodes_due
 from quorumshift.domain.request.request import FOR_MAINTENANCE
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.ports.deployments import ExecutionSequence
 from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages
 from quorumshift.ports.tasks import Placements
@@ -60,7 +60,9 @@ def build_redeploy_request(plan: DuePlan) -> dict[str, object]:
     could. It also ignores firing alarms, unless it only rebalances zones, which can wait.
     """
     return {
-        "ignoreFiringAlarms": any(node.due is not Due.WRONG_ZONE for node in plan.nodes),
+        "ignoreFiringAlarms": any(
+            node.due is not ReplacementReason.WRONG_ZONE for node in plan.nodes
+        ),
         "approval": False,
         "irreversible": False,
         "overrideFreeze": FOR_MAINTENANCE,
@@ -108,7 +110,11 @@ class Maintainer:
         self.notices.wait_until_readable()
 
     def run(
-        self, facts: Facts, request: Callable[[DuePlan], Mapping[str, object]], *, busy: bool
+        self,
+        facts: ClusterAnalysis,
+        request: Callable[[DuePlan], Mapping[str, object]],
+        *,
+        busy: bool,
     ) -> str:
         """Start a deployment for the nodes that are due for replacement, or report why it must
         wait.
@@ -133,7 +139,7 @@ class Maintainer:
         return name
 
     def plan(
-        self, facts: Facts, *, busy: bool, held: bool = False, failing: bool = False
+        self, facts: ClusterAnalysis, *, busy: bool, held: bool = False, failing: bool = False
     ) -> tuple[DuePlan, LastExecution]:
         """Work out which nodes are due for replacement, and whether anything delays that.
 
@@ -156,7 +162,7 @@ class Maintainer:
             failing=failing,
             failed_at=None if last_execution.succeeded else ended_at,
         )
-        if draft.nodes[0].due is Due.WRONG_ZONE:
+        if draft.nodes[0].due is ReplacementReason.WRONG_ZONE:
             last_attempt = self.deploys.last_of(DUE, self.clock.now() - _DAY_SECONDS)
             circumstances = replace(circumstances, replaced_at=last_attempt.stopped)
         return plan_due(facts, placements, notices, circumstances), last_execution

@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Self, TypeVar, cast
 
-from quorumshift.domain.cluster.copies import Comparison, cannot_tell_now
 from quorumshift.domain.cluster.data_loss import protect_data
 from quorumshift.domain.cluster.degraded import relax_for_old_nodes, suggest_override
 from quorumshift.domain.cluster.health import (
@@ -21,6 +20,7 @@ from quorumshift.domain.cluster.health import (
 from quorumshift.domain.cluster.matching import combine, wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftView
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
+from quorumshift.domain.cluster.replica_consistency import Comparison, cannot_tell_now
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
 from quorumshift.ports.raft import RaftControl, Ready
 from quorumshift.ports.system import Clock

@@ -12,7 +12,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from quorumshift.domain.data import from_partial_json, to_json
 from quorumshift.domain.deployment.ownership import (
     Owner,
     Work,
@@ -25,6 +24,7 @@ from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.errors import DeploymentActive, StoppedForAnother, Transient
 from quorumshift.domain.execution_state import Claim, DeployState
 from quorumshift.domain.request.request import REPLACE
+from quorumshift.domain.serialization import from_partial_json, to_json
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock, Table

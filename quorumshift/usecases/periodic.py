@@ -11,10 +11,9 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import ReplacementProgress
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
-from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS
-from quorumshift.domain.deployment.progress import HookResult, Progress
+from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import (
@@ -25,7 +24,12 @@ from quorumshift.domain.messages.notice import (
     replacement_given_up,
     unreconciled,
 )
-from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, needs_hooks
+from quorumshift.domain.recovery.gaps import (
+    MEMBERSHIP_UNKNOWN,
+    QUORUM_LOST,
+    ProtectionGap,
+    needs_hooks,
+)
 from quorumshift.domain.recovery.periodic import (
     WATCHDOG_GRACE_SECONDS,
     PeriodicAction,
@@ -39,6 +43,7 @@ from quorumshift.domain.recovery.periodic import (
 )
 from quorumshift.domain.recovery.rollback import ROLLBACK_VISIBLE_SECONDS
 from quorumshift.domain.recovery.routing import MISROUTED
+from quorumshift.domain.serialization import stored_as
 from quorumshift.ports.deployments import Deployments, Evidence, Followers, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.ports.tasks import AutoScaling
@@ -67,7 +72,7 @@ class PeriodicResult:
     """What was not done, and why, a sentence each."""
     messages: tuple[str, ...] = field(default=(), metadata=stored_as("news"))
     """What to notify the operator of, a sentence each; nothing that was already sent today."""
-    gaps: tuple[Gap, ...] = ()
+    gaps: tuple[ProtectionGap, ...] = ()
     """Why the quorum is not guarded, or the traffic is misrouted."""
 
 
@@ -134,7 +139,9 @@ class PeriodicReconciler:
         reported_elsewhere = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if has_no_cluster else (QUORUM_LOST,)
         gaps = (gap for gap in result.gaps if gap.code not in (*reported_elsewhere, MISROUTED))
         self.alerter.report_gaps(gaps, self.clock.now())
-        is_handled = has_no_cluster or facts.moving or PeriodicAction.RECONCILE in result.actions
+        is_handled = (
+            has_no_cluster or facts.handover_running or PeriodicAction.RECONCILE in result.actions
+        )
         if not is_handled and any(gap.code == QUORUM_LOST for gap in result.gaps):
             self.alerter.report_unreconciled(facts.cluster, "")
         for gap in result.gaps:
@@ -148,7 +155,7 @@ class PeriodicReconciler:
         if not self.maintain or facts.under_way:  # a deployment replaces every task anyway
             return result
         try:
-            started = self.maintain(facts.cluster, facts.moving)
+            started = self.maintain(facts.cluster, facts.handover_running)
         except Transient as error:  # the next run tries again
             return replace(result, failed=(*result.failed, f"node maintenance: {error}"))
         return (
@@ -175,16 +182,16 @@ class PeriodicReconciler:
             return self._add_external_deployment(
                 PeriodicObservation(
                     cluster,
-                    ours=None,
-                    undoing=False,
+                    own_deployment=None,
+                    rollback_running=False,
                     other=other,
                     followed=False,
-                    moving=handover_running,
+                    handover_running=handover_running,
                     suspended_for=suspended,
                 )
             )
         details = self.deployments.describe(latest.id)
-        running = details.progress is Progress.RUNNING
+        running = details.progress is DeploymentStatus.RUNNING
         active = None if running else self.deployments.active()
         other = ""
         if active is not None:
@@ -194,12 +201,12 @@ class PeriodicReconciler:
         grace_cutoff = self.clock.now() - WATCHDOG_GRACE_SECONDS
         facts = PeriodicObservation(
             cluster=self.observer.observe(latest.id if running or rolling_back else None),
-            ours=details,
-            undoing=rolling_back,
+            own_deployment=details,
+            rollback_running=rolling_back,
             left_on_green=not rolling_back and is_left_on_green(details, self.observer),
             other=other,
             followed=seconds_since_end is None or seconds_since_end < WATCHDOG_GRACE_SECONDS,
-            moving=handover_running,
+            handover_running=handover_running,
             reverse_handovers=self.handovers.state(latest.id).ended,
             unanswered_hook=self.handovers.unanswered(latest.id, grace_cutoff) if running else "",
             suspended_for=suspended,
@@ -398,7 +405,7 @@ class Alerter:
         cause = f"lost-quorum-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
         self.notify_once(cause, quorum_lost(self.service, lost_quorum))
 
-    def report_misrouting(self, problem: Gap, cluster: ClusterObservation) -> None:
+    def report_misrouting(self, problem: ProtectionGap, cluster: ClusterObservation) -> None:
         """Report misrouted traffic once a day, and again if the nodes change, since the fix may
         differ."""
         cause = f"{problem.code}-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
@@ -410,7 +417,7 @@ class Alerter:
             self.notifier.notify(notice)
             self.sent.claim(cause)  # only now, so that a message that failed is sent again
 
-    def report_gaps(self, gaps: Iterable[Gap], now: float) -> None:
+    def report_gaps(self, gaps: Iterable[ProtectionGap], now: float) -> None:
         """Notify the operator of each gap in the quorum's protection, at most once a day.
 
         If the record of sent messages is unavailable, perhaps in the same outage, every call

@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.health import health_of
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership
+from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.lone_restart import (
+from quorumshift.domain.recovery.quorum_recovery import (
     Recovered,
     RecoveryDecision,
     RecoveryPlan,
@@ -145,7 +145,7 @@ class QuorumRecovery:
 
 def _is_only_voter(cluster: ClusterObservation, address: str) -> bool:
     """Return whether the confirmed member list has ``address`` as its only voter."""
-    confirmed = cluster.membership is Membership.CONFIRMED
+    confirmed = cluster.membership is MemberListSource.CONFIRMED
     return confirmed and [node.address for node in cluster.voters] == [address]
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
-from quorumshift.domain.deployment.progress import Deployment, Progress, overtaken
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, overtaken
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader
@@ -115,7 +115,7 @@ def describe_with_superseded_reason(
 def why_superseded(deployments: DeploymentReader, details: Deployment) -> str:
     """Return why this deployment no longer controls the votes and locks, or an empty string if it
     still does."""
-    if details.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
+    if details.progress is DeploymentStatus.RUNNING:  # CodeDeploy runs one at a time
         return ""
     return overtaken(details, find_other_deployment(deployments, details.id, details.undone_by))
 

@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.serving import Routing
 from quorumshift.domain.deployment.traffic_shift import UNSHIFTED, find_unshifted_traffic
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.gaps import ProtectionGap
 from quorumshift.domain.recovery.routing import find_misrouting
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments
@@ -30,7 +30,7 @@ class RoutingCheck:
     tasks: TaskDiscovery
     deployments: Deployments
 
-    def find_problem(self, cluster: ClusterObservation) -> Gap | None:
+    def find_problem(self, cluster: ClusterObservation) -> ProtectionGap | None:
         """Return how a listener misroutes traffic and how to fix that, or ``None``. Raises if AWS
         can't be read.
 

@@ -7,16 +7,16 @@ from datetime import UTC, datetime
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.data import stored_as
-from quorumshift.domain.deployment.approval import must_go_on
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.budgets import (
     LONGEST_EXECUTION_SECONDS,
     PREEMPTION_TIMEOUT_SECONDS,
 )
-from quorumshift.domain.deployment.marks import DEGRADED_ROLLBACK
-from quorumshift.domain.deployment.progress import HookResult, Progress
+from quorumshift.domain.deployment.metadata import DEGRADED_ROLLBACK
+from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.recovery.rollback import RollbackDecision
+from quorumshift.domain.serialization import stored_as
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import RECONCILE, DeploymentReader, Deployments, Handovers
 from quorumshift.ports.system import Clock
@@ -160,10 +160,10 @@ class Preemptor:
         if self.monitor.stays_on_green(deployment):
             reason = f"deployment {other} has ended without a rollback"
             return self._free_after_handover(replace(preemption, stopped=False, reason=reason))
-        if deployment.progress is not Progress.RUNNING:
+        if deployment.progress is not DeploymentStatus.RUNNING:
             return self._poll_rollback(preemption, poll_seconds)
         cluster = self.monitor.observer.observe(other)
-        if must_go_on(deployment, cluster):
+        if is_unsafe_to_stop(deployment, cluster):
             reason = (
                 f"deployment {other} can no longer be rolled back, so it will run to completion"
             )
@@ -212,7 +212,7 @@ class Preemptor:
         """
         deployment = self.monitor.deployments.describe(deployment_id)
         if (
-            deployment.progress is Progress.SUCCEEDED
+            deployment.progress is DeploymentStatus.SUCCEEDED
             or deployment.undone_by
             or deployment.replaced_by
         ):

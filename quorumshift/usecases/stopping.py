@@ -12,14 +12,14 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.approval import is_final, may_be_final
-from quorumshift.domain.deployment.marks import StopRequest, unread_text
-from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.deployment.metadata import StopRequest, unread_text
+from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, may_have_deployment
 from quorumshift.domain.messages.failure import STEPS_CONTINUE
+from quorumshift.domain.serialization import stored_as
 from quorumshift.ports.deployments import Deployments, Evidence, Executions
 from quorumshift.ports.system import Clock
 from quorumshift.states import CREATE_DEPLOYMENT
@@ -155,7 +155,7 @@ class DeploymentStopper:
         details = self.deployments.describe(deployment)
         if may_be_final(details) and is_final(details, self.observe(deployment)):
             return build_too_late_result(deployment)
-        if details.progress is Progress.RUNNING:
+        if details.progress is DeploymentStatus.RUNNING:
             self._record_stop_request(deployment)
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
@@ -167,14 +167,14 @@ class DeploymentStopper:
                 f"monitor the rollback{unread_text(details.unread)}",
                 deployment,
             )
-        if details.progress is Progress.SUCCEEDED:
+        if details.progress is DeploymentStatus.SUCCEEDED:
             text = (
                 "has already succeeded, so there is nothing to stop. To roll back, run: "
                 "quorumshift rollback"
             )
         elif details.undone_by:
             rollback_progress = self.deployments.describe(details.undone_by).progress
-            verb = "is rolling" if rollback_progress is Progress.RUNNING else "has rolled"
+            verb = "is rolling" if rollback_progress is DeploymentStatus.RUNNING else "has rolled"
             text = f"was already stopped, and {details.undone_by} {verb} it back"
         else:
             text = f"has already ended ({details.progress.value})"

@@ -9,7 +9,6 @@ from typing import Any
 from quorumshift.config.checks import analysis_minutes, list_command_timeouts
 from quorumshift.config.safeguards import safeguards_of_settings
 from quorumshift.config.settings import Settings
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_POLL,
     EVENTS_PER_RETRIED_POLL,
@@ -28,6 +27,7 @@ from quorumshift.domain.request.request import (
     Request,
     parse_request,
 )
+from quorumshift.domain.serialization import to_json
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.required_safeguards import require_safeguards_for_image
 

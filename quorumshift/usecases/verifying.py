@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.cluster.degraded import has_only_blue_voters
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.ownership import require_no_deployment
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, DeploymentActive
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
 
 _FAILURE_MESSAGE = "the Raft health check failed"

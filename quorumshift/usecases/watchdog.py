@@ -15,9 +15,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import HookResult, Progress
+from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_hint
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
@@ -26,6 +25,7 @@ from quorumshift.domain.messages.notice import cleaned_up, resumed
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
+from quorumshift.domain.serialization import to_json
 from quorumshift.names import HOOKS, kebab
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.usecases.reconciling import HandoverResumer
@@ -71,7 +71,7 @@ def build_crash_result(function: str, error: str, message: str, attempts: int | 
     if is_transient := error == Transient.__name__:
         waited = f"{attempts or 'all'} attempts of {_ATTEMPT_MINUTES} minutes each"
         reason = f"AWS did not respond after {waited}: {without_retry_hint(message)}"
-    return HookResult(stage, passed=False, reason=reason.rstrip(": "), unmade=is_transient)
+    return HookResult(stage, passed=False, reason=reason.rstrip(": "), could_not_run=is_transient)
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +131,7 @@ class Watchdog:
             )
         progress = self.deployments.describe(deployment).progress if deployment else None
         result = finalizer.after_failure(ended.arn, since, deployment or "")
-        still_running = result.runs_on and progress is Progress.RUNNING
+        still_running = result.runs_on and progress is DeploymentStatus.RUNNING
         if deployment and not still_running and finalizer.needs_votes_back(deployment, progress):
             self.handovers.hand_back(deployment)  # which also releases the locks
         status_text = meter.complete(result)

@@ -9,17 +9,16 @@ from quorumshift.domain.cluster.degraded import relax_for_old_nodes
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import stored_as
-from quorumshift.domain.deployment.approval import must_go_on
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS
 from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_due
 from quorumshift.domain.deployment.poll import DeploymentDecision, DeploymentObservation, interpret
 from quorumshift.domain.deployment.progress import (
     Deployment,
+    DeploymentStatus,
     EndedBy,
     HookResult,
-    Progress,
     StageStatus,
     answers_that_count,
 )
@@ -32,13 +31,14 @@ from quorumshift.domain.recovery.rollback import (
     RollbackObservation,
     assess_rollback,
 )
+from quorumshift.domain.serialization import stored_as
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence, Handovers
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
+from quorumshift.usecases.custom_checks import MetricAnalyzer, OwnChecks
 from quorumshift.usecases.missing_rollback import confirm_left_on_green
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
 from quorumshift.usecases.retries import describe_with_superseded_reason
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -147,19 +147,21 @@ class DeploymentMonitor:
             at=self.clock.now(),
             waited=0,
             deadline=intervals.deadline_seconds,
-            deployment=Deployment(deployment, Progress.RUNNING),
+            deployment=Deployment(deployment, DeploymentStatus.RUNNING),
         )
-        timed = replace(intervals.add_elapsed_time(baseline, missed), unseen="")
+        timed = replace(intervals.add_elapsed_time(baseline, missed), aws_error="")
         try:
             fresh = self._run_custom_checks(
                 self._observe_deployment(deployment, timed), baseline.checks
             )
             fresh = self.analyzer.analyze(fresh) if self.analyzer else fresh
         except Transient as error:
-            fresh = replace(timed, at=self.clock.now(), unseen=str(error))
+            fresh = replace(timed, at=self.clock.now(), aws_error=str(error))
         observation = interpret(fresh, previous, self.policy)
         decision = (
-            observation.meaning.decision if observation.meaning and not observation.unseen else None
+            observation.assessment.decision
+            if observation.assessment and not observation.aws_error
+            else None
         )
         return (
             self._maintain_locks(observation)
@@ -328,9 +330,9 @@ class DeploymentMonitor:
         of no return.
         """
         details = self.deployments.describe(deployment)
-        if details.progress is not Progress.RUNNING:
+        if details.progress is not DeploymentStatus.RUNNING:
             return False, details
-        if last and last.waited >= last.deadline and must_go_on(details, last.cluster):
+        if last and last.waited >= last.deadline and is_unsafe_to_stop(details, last.cluster):
             raise _build_cannot_roll_back_error(deployment, last.cluster)
         self.deployments.stop(deployment)
         return True, self.deployments.describe(deployment)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
+from quorumshift.domain.deployment.progress import WAS_STOPPED, DeploymentStatus, HookResult
 from quorumshift.engines.blue_green import Hook, require_blue_green
 from quorumshift.usecases.hooks import HookInvocation, record_result, run_hook
 from quorumshift.usecases.retries import describe_hook_deployment
@@ -37,7 +37,7 @@ def build_hook_handler(
             return HookResult(
                 stage, passed=True, reason=f"checks were skipped because this deployment {purpose}"
             )
-        if deployment.progress is not Progress.RUNNING:  # the engine invoked the hook late
+        if deployment.progress is not DeploymentStatus.RUNNING:  # the engine invoked the hook late
             return HookResult(
                 stage,
                 passed=False,

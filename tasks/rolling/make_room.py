@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from quorumshift.guard.starting import make_room
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping

@@ -11,17 +11,17 @@ from quorumshift.domain.cluster.state import (
     ClusterState,
     parse_cluster_state,
 )
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.observing import REFUSAL
+from quorumshift.domain.observe_only_text import REFUSAL
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
+from quorumshift.domain.serialization import to_json
 from quorumshift.guard.decisions.identity import recognised
 from quorumshift.guard.decisions.revisions import previous
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.names import REVISIONS_IN_USE
 from tasks.observe import handler as observe
 from tasks.rolling.wiring import deployments
@@ -49,7 +49,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         given_up = fleet.given_up_since(float(event[ACTIVITY_SINCE]))
         active = deployments().active() or ""
         record = deployments().newest()
-        held = bool(record and record.id == active and record.status is Status.HELD)
+        held = bool(record and record.id == active and record.status is RecordStatus.HELD)
         return {"active": active, "held": held, "givenUp": given_up}
     try:
         identity = deployments().store.identity.read() or Identity()

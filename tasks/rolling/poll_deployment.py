@@ -9,8 +9,8 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.text import as_json
 from quorumshift.guard.decisions import snapshots
-from quorumshift.guard.model.carried import pack_poll
-from quorumshift.guard.model.memory import Poll
+from quorumshift.guard.model.payload_compaction import pack_poll
+from quorumshift.guard.model.poll_state import PollState
 from tasks.rolling.wiring import advance_deployment
 from tasks.wiring import answers_ping, wiring
 
@@ -20,8 +20,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Run the guard's control loop for up to ``pollSeconds``, log the metrics, and return the
     deployment's status for ``$.observation``."""
     state = DeployState.read(event)
-    previous = state.optional(Poll, "observation")
-    first = Poll.first(
+    previous = state.optional(PollState, "observation")
+    first = PollState.first(
         state.deployment.id, wiring().clock.now(), state.timing.deadline_seconds, Phase.REPLACING
     )
     poll = advance_deployment(state, previous or first)

@@ -6,13 +6,13 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.data import from_json, table, to_json
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.rules import Phase
+from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.guard.ending import hold_if_stuck
-from quorumshift.guard.model.carried import pack_poll
-from quorumshift.guard.model.memory import WAIT, Poll
+from quorumshift.guard.model.payload_compaction import pack_poll
+from quorumshift.guard.model.poll_state import WAIT, PollState
 from quorumshift.usecases.watching import RollbackStatus
 from tasks.rolling.wiring import advance_deployment, deployments
 from tasks.wiring import answers_ping, wiring
@@ -33,7 +33,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     state = DeployState.read(event)
     deployment_id = state.deployment.id
-    deployment_poll = state.optional(Poll, "observation")
+    deployment_poll = state.optional(PollState, "observation")
     if deployment_poll and deployment_poll.deployment.replaced_by:
         done = RollbackStatus(
             RollbackDecision.DONE,
@@ -44,11 +44,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             cluster=None,
         )
         return dict(to_json(done))
-    previous = Poll.first(
+    previous = PollState.first(
         deployment_id, wiring().clock.now(), state.timing.deadline_seconds, Phase.ROLLING_BACK
     )
-    if stored := table(event, "rollback").get("poll"):  # an earlier release stored no phase
-        previous = replace(from_json(Poll, stored), phase=Phase.ROLLING_BACK)
+    if stored := get_mapping(event, "rollback").get("poll"):  # an earlier release stored no phase
+        previous = replace(from_json(PollState, stored), phase=Phase.ROLLING_BACK)
     poll = advance_deployment(state, previous)
     hold_if_stuck(deployments(state), poll)
     cluster = poll.cluster
@@ -56,7 +56,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         nodes = (replace(node, colour=_OPPOSITE_COLOUR[node.colour]) for node in cluster.nodes)
         cluster = replace(cluster, nodes=tuple(nodes))
     status = RollbackStatus(
-        RollbackDecision.WAIT if poll.meaning in (None, WAIT) else RollbackDecision.DONE,
+        RollbackDecision.WAIT if poll.assessment in (None, WAIT) else RollbackDecision.DONE,
         poll.waits_for,
         poll.waited,
         poll.deployment.undone_by,

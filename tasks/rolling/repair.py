@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import from_json, table, to_json
+from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.guard.decisions import routines
-from quorumshift.guard.decisions.duties.idle import is_watch
+from quorumshift.guard.decisions.duties.reconciler import is_watch
 from quorumshift.guard.decisions.pacing import LONGEST_POLL
-from quorumshift.guard.model.knowledge import Invocation
-from quorumshift.guard.model.memory import Poll, Repairing
+from quorumshift.guard.model.loop_context import Invocation
+from quorumshift.guard.model.poll_state import PollState, Repairing
 from tasks.rolling.wiring import deployments, run_routine
 from tasks.wiring import answers_ping, wiring
 
@@ -22,11 +22,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     Raises ``Transient``.
     """
     now = wiring().clock.now()
-    execution_name = str(table(event, "execution").get("name"))
+    execution_name = str(get_mapping(event, "execution").get("name"))
     previous = (
         from_json(Repairing, event["repair"])
         if event.get("repair")
-        else Repairing(Poll.without_execution(now))
+        else Repairing(PollState.without_execution(now))
     )
     invocation = Invocation(
         now, previous.poll, LONGEST_POLL, execution=execution_name, polls=previous.polls

@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.observing import REFUSAL
+from quorumshift.domain.observe_only_text import REFUSAL
 from quorumshift.guard.decisions.requests import FOLLOW, is_automatic, translate
 from tasks.rolling.wiring import deployments
 from tasks.validate_request import handler as validate_common_fields

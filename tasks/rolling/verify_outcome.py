@@ -6,16 +6,16 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.progress import HookResult, answers_that_count
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.rules import Phase
+from quorumshift.domain.serialization import get_mapping, to_json
 from quorumshift.guard.decisions.change.comparison import left_out
-from quorumshift.guard.model.carried import last_cache
-from quorumshift.guard.model.memory import Poll
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.views.messages import what_runs
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -50,10 +50,10 @@ def measure_outcome(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState,
         "cluster": to_json(health.verdict),
         "serving": what_runs(state, services, {str(node.task) for node in healthy}),
     }
-    if cache and cache.record.status is Status.SUCCEEDED:
+    if cache and cache.record.status is RecordStatus.SUCCEEDED:
         measurements["leftOut"] = left_out(cache.record, services)
         measurements["restores"] = cache.record.rolls_back
-    ended = (table(table(event, key), "rollout") for key in ("rollback", "observation"))
+    ended = (get_mapping(get_mapping(event, key), "rollout") for key in ("rollback", "observation"))
     superseded_by = next(
         (deployment["replacedBy"] for deployment in ended if deployment.get("replacedBy")), ""
     )
@@ -63,7 +63,7 @@ def measure_outcome(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState,
 def _report_data_comparison(state: DeployState) -> tuple[HookResult, ...]:
     """Return a successful deployment's last comparison of the nodes' data as a passed check, if it
     made one."""
-    poll = state.optional(Poll, "observation")
+    poll = state.optional(PollState, "observation")
     compared = poll.memory.copies if poll and poll.phase is Phase.DEPLOYED else None
     return (
         (HookResult("Copies of the data", passed=True, reason=compared.result.sentence),)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import to_json
 from quorumshift.guard.decisions.advice import takes_a_fix
 from quorumshift.guard.starting import is_repair
 from tasks.rolling.wiring import deployments, observe_cluster

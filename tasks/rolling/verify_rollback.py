@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import to_json
+from quorumshift.domain.serialization import to_json
 from tasks.rolling.verify_outcome import measure_outcome
 from tasks.wiring import answers_ping, wiring
 

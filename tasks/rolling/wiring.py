@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, cast
 
 from quorumshift.domain.deployment.poll import TOLERANCE, embedded
 from quorumshift.domain.text import as_json
-from quorumshift.guard.model.carried import last_cache
-from quorumshift.guard.model.knowledge import Invocation, Knowledge
-from quorumshift.guard.model.memory import Poll
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.loop_context import Invocation, LoopContext
+from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.state import GuardState
 from tasks.wiring import wiring
 
 if TYPE_CHECKING:
@@ -47,7 +47,9 @@ def _build_observer(records: RollingDeployments) -> Observer:
     return Observer(records, records.executor.ports)
 
 
-def run_routine(routine: Routine, invocation: Invocation, records: RollingDeployments) -> Knowledge:
+def run_routine(
+    routine: Routine, invocation: Invocation, records: RollingDeployments
+) -> LoopContext:
     """Run the guard's control loop with this routine, and return what it observed and decided."""
     from quorumshift.guard.loop import Loop
 
@@ -56,7 +58,7 @@ def run_routine(routine: Routine, invocation: Invocation, records: RollingDeploy
         return Loop(observer, records, observer.begin(invocation)).run(routine)
 
 
-def advance_deployment(state: DeployState, previous: Poll) -> Poll:
+def advance_deployment(state: DeployState, previous: PollState) -> PollState:
     """Run the control loop on a deployment or rollback for one polling interval, and return the new
     status."""
     from quorumshift.domain.rules import Phase
@@ -80,7 +82,7 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
 
     now = wiring().clock.now()
     invocation = Invocation(
-        now, Poll.without_execution(now), is_scheduled=is_scheduled, maintains=maintains
+        now, PollState.without_execution(now), is_scheduled=is_scheduled, maintains=maintains
     )
     routine, requester = (
         (routines.SCHEDULE, "schedule") if is_scheduled else (routines.EVENT, "event")
@@ -98,11 +100,11 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
     return PeriodicResult(notes.done, notes.failed, notes.news, gaps)
 
 
-def observe_cluster() -> Knowledge:
+def observe_cluster() -> LoopContext:
     """Observe the cluster once, without the stored state."""
     now = wiring().clock.now()
     observer = _build_observer(deployments())
-    knowledge = observer.begin(Invocation(now, Poll.without_execution(now)))
+    knowledge = observer.begin(Invocation(now, PollState.without_execution(now)))
     return observer.read(
-        Knowledge.observation.name, knowledge.with_reading(Knowledge.state, State())
+        LoopContext.observation.name, knowledge.with_input(LoopContext.state, GuardState())
     )

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.cli.main import main
-from quorumshift.domain.data import to_json
+from quorumshift.domain.serialization import to_json
 from quorumshift.report.pages import preview_page
 from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.quick import quick

@@ -52,7 +52,7 @@ def test_the_preview_ignores_only_the_old_target_groups_alarm(world, group, refu
 def test_older_stacks_must_be_upgraded_first():
     service = Mock(release=StackRelease("0.6.0", tuple(set(KEYS) - {"allowDegraded"})))
     service.configuration.deployment = Deployment()
-    _, refusal = preview.fitted(service, {"allowDegraded": True})
+    _, refusal = preview.adapt_request_to_stacks(service, {"allowDegraded": True})
     assert "0.6.0, which does not support allowDegraded" in refusal
 
 

@@ -19,7 +19,7 @@ import pytest
 from quorumshift.cli.main import main, parser
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.registry import server_kind
 from tests.domain import cases
 from tests.domain.strategies import fleet

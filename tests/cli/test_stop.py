@@ -11,11 +11,11 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.poll import DeploymentObservation, assess_deployment
-from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, EndedBy
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Position
+from quorumshift.domain.serialization import to_json
 from quorumshift.report import pages as history
 from quorumshift.report import record as chronicle
 from quorumshift_rehearsal.samples import ETCD
@@ -25,16 +25,20 @@ from tests.usecases.test_stopping import ADA, FAILED, Account, stop
 @pytest.mark.parametrize(
     ("ours", "active", "warns"),
     [
-        (Progress.SUCCEEDED, Deployment("d-2", Progress.RUNNING), True),
-        (Progress.SUCCEEDED, None, False),
-        (Progress.STOPPED, Deployment("d-2", Progress.RUNNING, undoes="d-1"), False),
-        (Progress.RUNNING, Deployment("d-1", Progress.RUNNING), False),
+        (DeploymentStatus.SUCCEEDED, Deployment("d-2", DeploymentStatus.RUNNING), True),
+        (DeploymentStatus.SUCCEEDED, None, False),
+        (
+            DeploymentStatus.STOPPED,
+            Deployment("d-2", DeploymentStatus.RUNNING, undoes="d-1"),
+            False,
+        ),
+        (DeploymentStatus.RUNNING, Deployment("d-1", DeploymentStatus.RUNNING), False),
     ],
 )
 def test_it_names_a_deployment_that_goes_on(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
-    ours: Progress,
+    ours: DeploymentStatus,
     active: Deployment | None,
     warns: bool,
 ) -> None:
@@ -80,7 +84,7 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
 ) -> None:
     """CodeDeploy still lists a deployment as running while its stop is pending."""
     account = Account(state="WaitForRoom", data={"room": {"deployment": "d-0", "stopped": True}})
-    pending = {"d-0": Deployment("d-0", Progress.RUNNING)}
+    pending = {"d-0": Deployment("d-0", DeploymentStatus.RUNNING)}
     assert stopped(monkeypatch, account, active=lambda: "d-0", describe=pending.get) == 0
     said = " ".join(capsys.readouterr().out.split())
     assert "d-0 was already stopped to make way for it" in said
@@ -88,7 +92,7 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
 
 
 def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
-    ended = Deployment("d-1", Progress.STOPPED, ended_by=EndedBy.REQUEST)
+    ended = Deployment("d-1", DeploymentStatus.STOPPED, ended_by=EndedBy.REQUEST)
     meaning = assess_deployment(
         DeploymentObservation(0, 0, 60, ended, checks=(ADA.record,)), Policy()
     )

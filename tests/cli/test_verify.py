@@ -8,7 +8,7 @@ import pytest
 import tasks.wiring
 from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.copies import Reading, compare
+from quorumshift.domain.cluster.replica_consistency import Reading, compare
 from tasks import observe
 from tests.config.files import IN_THE_CLEAR
 from tests.crash.calls import FaultyRaft

@@ -7,7 +7,7 @@ import typing
 
 from quorumshift.config import Configuration, Service
 from quorumshift.config.keys import KeyRule, keys_of, rule_of
-from quorumshift.config.schema import Origin, read_tables, sections
+from quorumshift.config.schema import ConfigSource, read_tables, sections
 
 FIELDS = {
     f"{table}.{field.name}": field
@@ -18,7 +18,7 @@ RULES: dict[str, KeyRule] = {key: rule_of(field) for key, field in FIELDS.items(
 
 
 def test_a_program_gets_the_same_defaults_as_a_file() -> None:
-    read = read_tables(Configuration, {"service": {"name": "orders"}}, Origin(""))
+    read = read_tables(Configuration, {"service": {"name": "orders"}}, ConfigSource(""))
     assert read == Configuration(Service("orders"))
 
 

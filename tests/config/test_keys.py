@@ -11,7 +11,7 @@ import pytest
 
 from quorumshift import registry
 from quorumshift.config import Configuration, Deployment, Raft, Service, checked, load
-from quorumshift.config.keys import FIXED, OPTIONAL_SECRET, OwnKeys, key, keyword, one_of
+from quorumshift.config.keys import FIXED, OPTIONAL_SECRET, ConfigExtension, key, keyword, one_of
 from quorumshift.config.reading import load_raft
 from quorumshift.config.settings import RESOURCES, Settings
 from quorumshift.domain.cluster.policy import Capabilities
@@ -52,10 +52,12 @@ def check_size(configuration, origin):
 
 class ToyKind(ServerKind):
     full_capabilities = Capabilities("toy", 1, leadership_transfer=True, removal=True)
-    own_keys = OwnKeys(Groups, {"raft.tls": "a reason"}, {"raft.port": 2181}, check_size)
+    own_keys = ConfigExtension(Groups, {"raft.tls": "a reason"}, {"raft.port": 2181}, check_size)
 
 
-TOY_ENGINE = SimpleNamespace(own_keys=OwnKeys(Pace, defaults={"deployment.config": "one-by-one"}))
+TOY_ENGINE = SimpleNamespace(
+    own_keys=ConfigExtension(Pace, defaults={"deployment.config": "one-by-one"})
+)
 
 
 @pytest.fixture(autouse=True)

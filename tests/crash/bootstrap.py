@@ -28,9 +28,9 @@ import botocore.exceptions
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.domain.data import from_json
-from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.domain.recovery.quorum_recovery import Recovered
+from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal import CODEDEPLOY
 from tests.adapters.aws.api import refusal
 from tests.crash.faults import CALLS, Fault, Schedule, read, tell

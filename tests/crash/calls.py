@@ -14,7 +14,7 @@ from greenlet import getcurrent
 
 from quorumshift.adapters.aws.client import ONCE, Client
 from quorumshift.adapters.aws.newer_fields import RAW
-from quorumshift.domain.cluster.observation import Membership, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.ports.traffic import Reply, StatusSeen
@@ -39,7 +39,7 @@ _MAY_BE_EMPTY = ("list_builds_for_project", "get_item")
 """What AWS itself may answer with nothing: there a proxy's page is refused before it is read."""
 _LEAVE_TRACES = ("get_task_protection", "observe")
 """Reads that the world remembers."""
-SILENT = RaftView((), Membership.UNKNOWN, {}, ("No voter returned the member list.",))
+SILENT = RaftView((), MemberListSource.UNKNOWN, {}, ("No voter returned the member list.",))
 _REFUSALS = (botocore.exceptions.ClientError, ChangeRefused, Transient)
 
 

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.copies import Reading, cannot_tell_now, compare
+from quorumshift.domain.cluster.replica_consistency import Reading, cannot_tell_now, compare
 
 WHOLE, DAMAGED = "all keys", "some keys"
 
@@ -81,7 +81,7 @@ class _Comparing:
             at: replace(
                 one,
                 damaged=named,
-                no_room="has a full disk" if world.full and world.is_new(at) else "",
+                no_space_reason="has a full disk" if world.full and world.is_new(at) else "",
             )
             for at, one in view.reports.items()
         }

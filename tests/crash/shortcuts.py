@@ -7,16 +7,16 @@ from collections.abc import Hashable
 from dataclasses import is_dataclass
 from typing import Any
 
-from quorumshift.domain import data
-from quorumshift.domain.handover.locks import is_pinned
-from quorumshift.domain.handover.path import Rows, Situation, find_path
+from quorumshift.domain import serialization
+from quorumshift.domain.handover.locks import has_external_protection
+from quorumshift.domain.handover.path import PlannerInput, Rows, find_path
 from quorumshift.domain.handover.steps import LockCover
 
 _MOST_PATHS = 20_000
 _paths: dict[Hashable, Rows | None] = {}
 
 
-def _known_path(situation: Situation, cover: LockCover) -> Rows | None:
+def _known_path(situation: PlannerInput, cover: LockCover) -> Rows | None:
     """``find_path``, once for all situations that differ in times and log indexes alone."""
     at = situation.observation.at
     key = (
@@ -35,7 +35,16 @@ def _known_path(situation: Situation, cover: LockCover) -> Rows | None:
         situation.fully_capable,
         *situation.facts.health.complaints.items(),
         *(
-            (n.address, n.task, n.raft_id, n.colour, n.role, n.ready, n.zone, is_pinned(n, at))
+            (
+                n.address,
+                n.task,
+                n.raft_id,
+                n.colour,
+                n.role,
+                n.ready,
+                n.zone,
+                has_external_protection(n, at),
+            )
             for n in situation.facts.nodes.values()
         ),
     )
@@ -51,8 +60,8 @@ def _top_level(value: Any) -> dict[str, Any]:
     """``to_json`` for the state machine, which reads the top level alone. What lies below reaches
     the next function as the frozen value that it is, and ``from_json`` lets that pass."""
     return {
-        key: item if is_dataclass(item := getattr(value, name)) else data.to_json(item)
-        for key, name in data._keys(type(value))
+        key: item if is_dataclass(item := getattr(value, name)) else serialization.to_json(item)
+        for key, name in serialization._keys(type(value))
     }
 
 

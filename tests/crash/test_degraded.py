@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.engines.ecs.listed import MAX_MARK_AGE_SECONDS, ListedDeployments
+from quorumshift.engines.ecs.listing import MAX_MARK_AGE_SECONDS, ListedDeployments
 from tasks.rolling.validate_request import handler as validate
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.degraded import ALLOW_DEGRADED_REQUEST, DEGRADED_ENGINES

@@ -33,7 +33,7 @@ import tests.crash.world
 from quorumshift.adapters.aws.alarms import AlarmConfiguration
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.deployment.progress import HookResult, Progress
+from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.handover.steps import LockCover
 from quorumshift.domain.recovery.rollback import RollbackAssessment, RollbackDecision
@@ -109,7 +109,7 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
     rule = quorumshift.domain.recovery.rollback.assess_rollback
 
     def judge(seen: Any) -> RollbackAssessment:
-        if seen.deployment.progress is Progress.SUCCEEDED:
+        if seen.deployment.progress is DeploymentStatus.SUCCEEDED:
             return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "its votes are astray")
         return rule(seen)
 
@@ -118,7 +118,7 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
 
     def always_stopped(*given: Any) -> Any:
         was_running, rollout = stop(*given)
-        return was_running, replace(rollout, progress=Progress.STOPPED)
+        return was_running, replace(rollout, progress=DeploymentStatus.STOPPED)
 
     patch.setattr("quorumshift.usecases.watching.DeploymentMonitor.stop", always_stopped)
 

@@ -8,7 +8,7 @@ import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.domain.deployment.marks import build_mark, mark_for
+from quorumshift.domain.deployment.metadata import build_metadata, hash_execution_id
 from quorumshift.domain.text import one_line
 from tests.crash.alike import passes
 from tests.crash.engine import HOOK_FAILED, HOOK_SECONDS, Deployment
@@ -170,7 +170,7 @@ def never_ran(world: World, one: Execution, states: tuple[str, ...]) -> bool:
 
 
 def _of(world: World, one: Execution) -> Iterator[Deployment]:
-    mark = mark_for(one.arn, "none:0").execution
+    mark = build_metadata(one.arn, "none:0").execution
     return (each for each in world.engine.all.values() if mark in each.description)
 
 
@@ -195,7 +195,7 @@ def _answered(world: World) -> Iterator[Wrong]:
 
 def _builds(world: World) -> Iterator[Wrong]:
     """Nobody goes on building what nobody waits for, or it is told."""
-    waits = {build_mark(one.arn): one for one in world.machines.all.values()}
+    waits = {hash_execution_id(one.arn): one for one in world.machines.all.values()}
     for build in world.aws.source.builds.values():
         one = waits[build.mark]
         alone = one.stopped is not None and one.stopped < build.ended

@@ -14,7 +14,7 @@ from unittest import mock
 
 import tasks.wiring
 from quorumshift.config.settings import Settings
-from quorumshift.domain.cluster.observation import RaftView, Report
+from quorumshift.domain.cluster.observation import MemberStatus, RaftView
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift_rehearsal import CODEDEPLOY, ECS
@@ -210,7 +210,7 @@ class World:
         reports = dict(view.reports)
         for task in self._blue.tasks:
             if task.running and (task.address in reports or not self.cluster.at(task.address)):
-                report = reports.get(task.address) or Report(task.arn, 0, None, 0, 0)
+                report = reports.get(task.address) or MemberStatus(task.arn, 0, None, 0, 0)
                 reports[task.address] = replace(report, connections=5)
         return replace(view, reports=reports)
 

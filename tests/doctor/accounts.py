@@ -11,7 +11,7 @@ from quorumshift.config.deployment import Build, GitHub, Notifications, Schedule
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Database, Discovery
 from quorumshift.config.service import Service
-from quorumshift.doctor.checks import Fact
+from quorumshift.doctor.checks import QueryResult
 from quorumshift.doctor.deployment import DeploymentSetup, Function
 from quorumshift.doctor.diagnose import all_queries
 from quorumshift.doctor.expected import Expected
@@ -110,10 +110,10 @@ SECURITY_GROUPS = {
     ),
 }
 NETWORK = {
-    "vpc": Fact("vpc-1"),
-    "subnets": Fact(SUBNETS),
-    "security_groups": Fact(SECURITY_GROUPS),
-    "endpoints": Fact(frozenset()),
+    "vpc": QueryResult("vpc-1"),
+    "subnets": QueryResult(SUBNETS),
+    "security_groups": QueryResult(SECURITY_GROUPS),
+    "endpoints": QueryResult(frozenset()),
 }
 TASK_SET = TaskSet(
     id="ecs-svc/1",
@@ -178,41 +178,47 @@ def spread(*zones: str) -> ClusterObservation:
 def fit(**changed: Any) -> Account:
     """The account; ``changed`` replaces fields of it."""
     tasks = "ecs-tasks.amazonaws.com"
-    functions = {name: Fact(Function("", "arn:f", None)) for name in EXPECTED.functions}
+    functions = {name: QueryResult(Function("", "arn:f", None)) for name in EXPECTED.functions}
     facts = Account(
-        identity=Fact(Identity("123456789012", "arn:aws:iam::123456789012:user/ada", "us-east-1")),
-        bootstrap=Fact("21"),
-        github=Fact("arn:github"),
+        identity=QueryResult(
+            Identity("123456789012", "arn:aws:iam::123456789012:user/ada", "us-east-1")
+        ),
+        bootstrap=QueryResult("21"),
+        github=QueryResult("arn:github"),
         **NETWORK,
-        cluster=Fact(ClusterFacts("ACTIVE", frozenset({"FARGATE", "FARGATE_SPOT"}))),
-        service=Fact(SERVICE),
-        scaling=Fact(3),
-        definition=Fact(DEFINITION),
-        balancer=Fact(BALANCER),
-        listeners=Fact(LISTENERS),
-        targets=Fact(TARGETS),
-        application=Fact("ECS"),
-        setup=Fact(GROUP),
-        alarms=Fact({"slow": "OK", "ill": "INSUFFICIENT_DATA"}),
-        active=Fact(""),
-        functions={**functions, "app-observe": Fact(OBSERVE)},
-        machines={name: Fact("ACTIVE") for name in EXPECTED.machines},
+        cluster=QueryResult(ClusterFacts("ACTIVE", frozenset({"FARGATE", "FARGATE_SPOT"}))),
+        service=QueryResult(SERVICE),
+        scaling=QueryResult(3),
+        definition=QueryResult(DEFINITION),
+        balancer=QueryResult(BALANCER),
+        listeners=QueryResult(LISTENERS),
+        targets=QueryResult(TARGETS),
+        application=QueryResult("ECS"),
+        setup=QueryResult(GROUP),
+        alarms=QueryResult({"slow": "OK", "ill": "INSUFFICIENT_DATA"}),
+        active=QueryResult(""),
+        functions={**functions, "app-observe": QueryResult(OBSERVE)},
+        machines={name: QueryResult("ACTIVE") for name in EXPECTED.machines},
         roles={
-            "task": Fact(Role("t", "arn:t", frozenset({tasks}))),
-            "execution": Fact(Role("e", "arn:e", frozenset({tasks}))),
-            "deployment": Fact(Role("d", "arn:d", frozenset({"codedeploy.amazonaws.com"}))),
+            "task": QueryResult(Role("t", "arn:t", frozenset({tasks}))),
+            "execution": QueryResult(Role("e", "arn:e", frozenset({tasks}))),
+            "deployment": QueryResult(Role("d", "arn:d", frozenset({"codedeploy.amazonaws.com"}))),
         },
-        denied={"execution": Fact(()), "deployment": Fact(()), "register": Fact(())},
-        repository=Fact(Repository(True, OWN)),
-        first_image=Fact(DIGEST),
-        live_image=Fact(DIGEST),
-        project=Fact(Project("https://github.com/owner/app.git")),
-        secrets={"app/token": Fact(True), "app/database": Fact(True)},
-        topic=Fact(Topic(1, 0)),
-        schedule=Fact(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),
-        quota={"FARGATE": Fact(6.0)},
-        unreserved=Fact(988),
-        observation=Fact(ClusterState(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
+        denied={
+            "execution": QueryResult(()),
+            "deployment": QueryResult(()),
+            "register": QueryResult(()),
+        },
+        repository=QueryResult(Repository(True, OWN)),
+        first_image=QueryResult(DIGEST),
+        live_image=QueryResult(DIGEST),
+        project=QueryResult(Project("https://github.com/owner/app.git")),
+        secrets={"app/token": QueryResult(True), "app/database": QueryResult(True)},
+        topic=QueryResult(Topic(1, 0)),
+        schedule=QueryResult(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),
+        quota={"FARGATE": QueryResult(6.0)},
+        unreserved=QueryResult(988),
+        observation=QueryResult(ClusterState(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
     )
     return replace(facts, **changed)
 
@@ -226,9 +232,9 @@ def bare() -> Account:
         github=made.github,
         repository=made.repository,
         first_image=made.first_image,
-        functions=dict.fromkeys(EXPECTED.functions, Fact()),
-        machines=dict.fromkeys(EXPECTED.machines, Fact()),
-        secrets={"app/token": Fact(), "app/database": Fact(True)},
+        functions=dict.fromkeys(EXPECTED.functions, QueryResult()),
+        machines=dict.fromkeys(EXPECTED.machines, QueryResult()),
+        secrets={"app/token": QueryResult(), "app/database": QueryResult(True)},
         quota=made.quota,
-        unreserved=Fact(1000),
+        unreserved=QueryResult(1000),
     )

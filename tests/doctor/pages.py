@@ -12,7 +12,7 @@ from dataclasses import fields, replace
 from itertools import groupby
 from typing import Any
 
-from quorumshift.doctor.checks import Check, Fact, Group
+from quorumshift.doctor.checks import Check, Group, QueryResult
 from quorumshift.doctor.diagnose import diagnose_group, pending_stacks
 from quorumshift.doctor.expected import Expected
 from tests.doctor.accounts import EXPECTED, Account, bare, expecting, fit
@@ -21,12 +21,12 @@ from tests.domain.cases import TESTDATA
 
 Case = tuple[Expected, Account]
 
-SINGLE = [one.name for one in fields(Account) if isinstance(getattr(fit(), one.name), Fact)]
+SINGLE = [one.name for one in fields(Account) if isinstance(getattr(fit(), one.name), QueryResult)]
 MAPS = [one.name for one in fields(Account) if isinstance(getattr(fit(), one.name), dict)]
-DENIED: Fact[Any] = Fact(unknown="not allowed: missing IAM permission x:Y")
+DENIED: QueryResult[Any] = QueryResult(unknown="not allowed: missing IAM permission x:Y")
 
 
-def changed(names: set[str], to: Fact[Any]) -> Account:
+def changed(names: set[str], to: QueryResult[Any]) -> Account:
     """The fit account, with the same answer to all these queries."""
     facts = fit()
     new: dict[str, Any] = {name: to for name in names if name in SINGLE}

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.doctor.checks import Fact
+from quorumshift.doctor.checks import QueryResult
 from quorumshift.doctor.deployment import Function
 from quorumshift.doctor.images import Project, Repository
 from quorumshift.doctor.notifications import Topic
@@ -34,7 +34,7 @@ from tests.domain.cluster_builder import cluster
 
 
 def service(**changed: Any) -> dict[str, Any]:
-    return {"service": Fact(replace(SERVICE, **changed))}
+    return {"service": QueryResult(replace(SERVICE, **changed))}
 
 
 def task_set(**changed: Any) -> dict[str, Any]:
@@ -42,19 +42,21 @@ def task_set(**changed: Any) -> dict[str, Any]:
 
 
 def container(**changed: Any) -> dict[str, Any]:
-    return {"definition": Fact(replace(DEFINITION, containers=(replace(CONTAINER, **changed),)))}
+    return {
+        "definition": QueryResult(replace(DEFINITION, containers=(replace(CONTAINER, **changed),)))
+    }
 
 
 def balanced(at: int, **changed: Any) -> dict[str, Any]:
     groups = list(TARGETS)
     groups[at] = replace(groups[at], **changed)
-    return {"targets": Fact(tuple(groups))}
+    return {"targets": QueryResult(tuple(groups))}
 
 
 def listener(at: int, **changed: Any) -> dict[str, Any]:
     all_of_it = list(LISTENERS)
     all_of_it[at] = replace(all_of_it[at], **changed)
-    return {"listeners": Fact(tuple(all_of_it))}
+    return {"listeners": QueryResult(tuple(all_of_it))}
 
 
 def ipv6_alone(id: str) -> dict[str, Subnet]:
@@ -64,13 +66,13 @@ def ipv6_alone(id: str) -> dict[str, Subnet]:
 
 
 def group(**changed: Any) -> dict[str, Any]:
-    return {"setup": Fact(replace(GROUP, **changed))}
+    return {"setup": QueryResult(replace(GROUP, **changed))}
 
 
 def guarded(id: str, **changed: Any) -> dict[str, Any]:
     groups = {**SECURITY_GROUPS}
     groups[id] = replace(groups[id], **changed)
-    return {"security_groups": Fact(groups)}
+    return {"security_groups": QueryResult(groups)}
 
 
 def routed(**changed: Any) -> dict[str, Any]:
@@ -78,16 +80,16 @@ def routed(**changed: Any) -> dict[str, Any]:
     subnets = {
         id: replace(one, **changed) if id.startswith("s-") else one for id, one in SUBNETS.items()
     }
-    return {"subnets": Fact(subnets)}
+    return {"subnets": QueryResult(subnets)}
 
 
-def function(name: str, fact: Fact[Function]) -> dict[str, Any]:
+def function(name: str, fact: QueryResult[Function]) -> dict[str, Any]:
     return {"functions": {**fit().functions, name: fact}}
 
 
 def role(kind: str, **changed: Any) -> dict[str, Any]:
     roles = {**fit().roles}
-    roles[kind] = Fact(replace(roles[kind].required, **changed))
+    roles[kind] = QueryResult(replace(roles[kind].required, **changed))
     return {"roles": roles}
 
 
@@ -95,8 +97,8 @@ FREE_TASKS = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.groups
 FREE_BALANCER = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.first != 3001]
 SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     # what: (facts, the checks that are FAIL, a word of what they say)
-    "an old bootstrap": ({"bootstrap": Fact("3")}, {"account/CDK bootstrap"}, "version 3"),
-    "no GitHub": ({"github": Fact()}, {"account/GitHub's identity provider"}, "open-id"),
+    "an old bootstrap": ({"bootstrap": QueryResult("3")}, {"account/CDK bootstrap"}, "version 3"),
+    "no GitHub": ({"github": QueryResult()}, {"account/GitHub's identity provider"}, "open-id"),
     "two zones": (routed(zone="zone-1"), {"network/zones"}, "majority"),
     "no way out": (
         routed(gateway=""),
@@ -129,11 +131,11 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "198.51.100.7",
     ),
     "no service": (
-        {"service": Fact(), "definition": Fact(unknown="because nothing serves")},
+        {"service": QueryResult(), "definition": QueryResult(unknown="because nothing serves")},
         {"service/service"},
         "service app is missing or inactive",
     ),
-    "no cluster": ({"cluster": Fact()}, {"service/cluster"}, "[names]"),
+    "no cluster": ({"cluster": QueryResult()}, {"service/cluster"}, "[names]"),
     "the rolling controller": (
         service(controller="ECS"),
         {"service/controller"},
@@ -142,7 +144,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "the rolling controller, which has no task sets": (
         {
             **service(controller="ECS", sets=()),
-            "definition": Fact(unknown="because nothing serves"),
+            "definition": QueryResult(unknown="because nothing serves"),
         },
         {"service/controller"},
         "CODE_DEPLOY",
@@ -152,7 +154,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "not steady": (task_set(steady=False), {"service/steady"}, "STABILIZING"),
     "one is missing": (task_set(running=2), {"service/steady"}, "2 of 3"),
     "no primary": (
-        {**service(sets=()), "definition": Fact(unknown="because nothing serves")},
+        {**service(sets=()), "definition": QueryResult(unknown="because nothing serves")},
         {"service/steady"},
         "no primary task set",
     ),
@@ -168,7 +170,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "an old platform": (task_set(platform="1.3.0"), {"service/platform version"}, "1.4.0"),
     "another family": (
-        {"definition": Fact(replace(DEFINITION, arn="arn:task-definition/other:1"))},
+        {"definition": QueryResult(replace(DEFINITION, arn="arn:task-definition/other:1"))},
         {"service/task definition"},
         "names.family",
     ),
@@ -184,7 +186,11 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "5 s (a leader needs 30 s",
     ),
     "two voters in one zone": (
-        {"observation": Fact(ClusterState(spread("zone-0", "zone-0", "zone-1"), stopped=False))},
+        {
+            "observation": QueryResult(
+                ClusterState(spread("zone-0", "zone-0", "zone-1"), stopped=False)
+            )
+        },
         {"voters/zones"},
         "an outage in zone-0 would break the quorum",
     ),
@@ -194,7 +200,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "--availability-zone-rebalancing ENABLED",
     ),
     "fewer tasks than voters": (
-        {"scaling": Fact(2)},
+        {"scaling": QueryResult(2)},
         {"voters/fewest tasks"},
         "raft.minimum_voters is 3",
     ),
@@ -214,12 +220,12 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "PROMOTION=orchestrated",
     ),
     "no load balancer": (
-        {"balancer": Fact(), "listeners": Fact(unknown="because …")},
+        {"balancer": QueryResult(), "listeners": QueryResult(unknown="because …")},
         {"traffic/load balancer"},
         "app not found",
     ),
     "a network load balancer": (
-        {"balancer": Fact(replace(BALANCER, kind="network"))},
+        {"balancer": QueryResult(replace(BALANCER, kind="network"))},
         {"traffic/load balancer"},
         "Application Load Balancer",
     ),
@@ -244,7 +250,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "a listener rule forwards to app-green",
     ),
     "a subnet of IPv6 alone": (
-        {"subnets": Fact(ipv6_alone("s-2"))},
+        {"subnets": QueryResult(ipv6_alone("s-2"))},
         {"network/addresses"},
         "s-2 only has IPv6 addresses",
     ),
@@ -260,7 +266,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "a sticky listener": (listener(0, sticky=True), {"traffic/production listener"}, "stickiness"),
     "no test listener": (
-        {"listeners": Fact(LISTENERS[:1])},
+        {"listeners": QueryResult(LISTENERS[:1])},
         {"traffic/test listener", "deployment/listeners of the group"},
         "9090",
     ),
@@ -282,7 +288,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "Target.Timeout",
     ),
     "an application for Lambda": (
-        {"application": Fact("Lambda")},
+        {"application": QueryResult("Lambda")},
         {"deployment/application"},
         "Lambda",
     ),
@@ -313,27 +319,27 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "disabled for deployments and can't trigger a rollback",
     ),
     "an alarm that is gone": (
-        {"alarms": Fact({"ill": "OK"})},
+        {"alarms": QueryResult({"ill": "OK"})},
         {"deployment/alarms"},
         "not found: slow",
     ),
     "an alarm that rings": (
-        {"alarms": Fact({"slow": "ALARM", "ill": "OK"})},
+        {"alarms": QueryResult({"slow": "ALARM", "ill": "OK"})},
         {"deployment/alarms"},
         "slow in ALARM",
     ),
     "a hook is gone": (
-        function("app-after-install", Fact()),
+        function("app-after-install", QueryResult()),
         {"deployment/functions of the hooks"},
         "not found: app-after-install",
     ),
     "a function that failed": (
-        function("app-register-task-definition", Fact(Function("Failed", "arn:f", None))),
+        function("app-register-task-definition", QueryResult(Function("Failed", "arn:f", None))),
         {"deployment/functions of the states"},
         "(Failed)",
     ),
     "no state machine": (
-        {"machines": {**fit().machines, "app-handover": Fact()}},
+        {"machines": {**fit().machines, "app-handover": QueryResult()}},
         {"deployment/state machine app-handover"},
         "not found",
     ),
@@ -348,18 +354,27 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "codedeploy",
     ),
     "the task role is gone": (
-        {"roles": {**fit().roles, "task": Fact()}},
+        {"roles": {**fit().roles, "task": QueryResult()}},
         {"roles/task role"},
         "not found",
     ),
     "a role may not be passed": (
-        {"denied": {**fit().denied, "register": Fact(("iam:PassRole on role/t is denied",))}},
+        {
+            "denied": {
+                **fit().denied,
+                "register": QueryResult(("iam:PassRole on role/t is denied",)),
+            }
+        },
         {"roles/roles may be passed"},
         "PassRole",
     ),
-    "no repository": ({"repository": Fact()}, {"images/repository"}, "create-repository"),
-    "mutable tags": ({"repository": Fact(Repository(False, OWN))}, {"images/tags"}, "IMMUTABLE"),
-    "the live image is gone": ({"live_image": Fact()}, {"images/image that serves"}, "push"),
+    "no repository": ({"repository": QueryResult()}, {"images/repository"}, "create-repository"),
+    "mutable tags": (
+        {"repository": QueryResult(Repository(False, OWN))},
+        {"images/tags"},
+        "IMMUTABLE",
+    ),
+    "the live image is gone": ({"live_image": QueryResult()}, {"images/image that serves"}, "push"),
     "a live image of another repository": (
         container(image=f"ghcr.io/owner/app@{DIGEST}"),
         {"images/image is allowed"},
@@ -386,45 +401,52 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "register and deploy a revision",
     ),
     "another source": (
-        {"project": Fact(Project("https://github.com/someone/else"))},
+        {"project": QueryResult(Project("https://github.com/someone/else"))},
         {"build/project"},
         "owner/app",
     ),
     "no secret": (
-        {"secrets": {"app/token": Fact(True), "app/database": Fact()}},
+        {"secrets": {"app/token": QueryResult(True), "app/database": QueryResult()}},
         {"secrets/app/database"},
         "create the secret",
     ),
     "a dying secret": (
-        {"secrets": {"app/token": Fact(False), "app/database": Fact(True)}},
+        {"secrets": {"app/token": QueryResult(False), "app/database": QueryResult(True)}},
         {"secrets/app/token"},
         "restore-secret",
     ),
-    "no topic": ({"topic": Fact()}, {"notifications/topic"}, "app-deployments"),
+    "no topic": ({"topic": QueryResult()}, {"notifications/topic"}, "app-deployments"),
     "no alarm can publish": (
-        {"topic": Fact(Topic(1, 0, "alias/aws/sns"))},
+        {"topic": QueryResult(Topic(1, 0, "alias/aws/sns"))},
         {"notifications/topic"},
         "cloudwatch.amazonaws.com",
     ),
     "nobody confirmed": (
-        {"topic": Fact(Topic(0, 1))},
+        {"topic": QueryResult(Topic(0, 1))},
         {"notifications/subscriptions"},
         "team@example.com",
     ),
-    "no schedule": ({"schedule": Fact()}, {"schedule/canary"}, "app-canary"),
+    "no schedule": ({"schedule": QueryResult()}, {"schedule/canary"}, "app-canary"),
     "no room for anybody else": (
-        {"unreserved": Fact(99)},
+        {"unreserved": QueryResult(99)},
         {"limits/concurrent executions"},
         "the Lambda functions have reserved 13",
     ),
-    "few vCPUs": ({"quota": {"FARGATE": Fact(1.0)}}, {"limits/vCPUs of FARGATE"}, "needs 1.5"),
+    "few vCPUs": (
+        {"quota": {"FARGATE": QueryResult(1.0)}},
+        {"limits/vCPUs of FARGATE"},
+        "needs 1.5",
+    ),
     "a silent node": (
-        {"observation": Fact(ClusterState(cluster(down=["b3"]), stopped=False))},
+        {"observation": QueryResult(ClusterState(cluster(down=["b3"]), stopped=False))},
         {"Raft/every node answers", "Raft/health"},
         "b3",
     ),
     "Observe failed": (
-        {"observation": Fact(), "failure": Fact("the function app-observe failed: Timeout")},
+        {
+            "observation": QueryResult(),
+            "failure": QueryResult("the function app-observe failed: Timeout"),
+        },
         {"Raft/look"},
         "Timeout",
     ),

@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 
 from quorumshift.config import load
-from quorumshift.doctor.checks import WARNING, CheckState, Fact
+from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.images import read_project
 from tests.adapters.aws.api import Api, build_environment
 from tests.doctor.accounts import DEFINITION, EXPECTED, TASK_SET
@@ -23,7 +23,7 @@ def check(tasks, configured, machine, adopted=True, installed=None, **facts):
     api = Api("codebuild", batch_get_projects={"projects": [project]})
     facts["project"] = read_project.read(mock.Mock(return_value=api, expected=EXPECTED))
     described = {"runtimePlatform": {"cpuArchitecture": tasks}} if tasks else {}
-    facts["definition"] = Fact(replace(DEFINITION, described=described))
+    facts["definition"] = QueryResult(replace(DEFINITION, described=described))
     expected, account = case(
         facts, service={"architecture": configured}, adopt={"service": adopted}
     )

@@ -15,7 +15,7 @@ from quorumshift.config.adopt import Adopt
 from quorumshift.config.checks import OwnCheck
 from quorumshift.config.deployment import Deployment, Images
 from quorumshift.config.service import Scaling
-from quorumshift.doctor.checks import Check, CheckState, Fact
+from quorumshift.doctor.checks import Check, CheckState, QueryResult
 from quorumshift.doctor.deployment import DeploymentSetup, Function
 from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.expected import Expected
@@ -50,7 +50,7 @@ Found = dict[str, Check]
 
 _APIS = "application-autoscaling codebuild codedeploy ecr.api ecr.dkr ecs elasticloadbalancing logs"
 ENDPOINTS = dict.fromkeys(f"{_APIS} monitoring s3 secretsmanager sns states".split(), Endpoint())
-PRIVATE = routed(gateway="") | {"endpoints": Fact(ENDPOINTS)}
+PRIVATE = routed(gateway="") | {"endpoints": QueryResult(ENDPOINTS)}
 
 
 def found(facts: Account, expected: Expected = EXPECTED) -> Found:
@@ -88,13 +88,17 @@ def test_before_the_stack_what_it_makes_is_told_apart_from_what_must_be_there() 
     assert found(here)["secrets/app/database"].state is CheckState.OK
     assert found(here)["secrets/app/token"].state is CheckState.SKIP
     lacking = replace(
-        here, first_image=Fact(), secrets={"app/token": Fact(), "app/database": Fact()}
+        here,
+        first_image=QueryResult(),
+        secrets={"app/token": QueryResult(), "app/database": QueryResult()},
     )
     assert of(CheckState.FAIL, lacking).keys() == {"images/first image", "secrets/app/database"}
 
 
 def test_a_missing_repository_comes_with_the_commands_that_push_the_first_image():
-    account = replace(bare(), repository=Fact(), first_image=Fact(), bootstrap=Fact())
+    account = replace(
+        bare(), repository=QueryResult(), first_image=QueryResult(), bootstrap=QueryResult()
+    )
     expected = replace(EXPECTED, file="my app/quorumshift.toml", profile="prod")
     (failed,) = of(CheckState.FAIL, account, expected).values()
     create, login, build, push = failed.commands
@@ -109,7 +113,9 @@ def test_a_missing_repository_comes_with_the_commands_that_push_the_first_image(
 def test_before_the_stack_the_account_must_have_room_for_what_is_reserved(
     unreserved: int, state: CheckState
 ) -> None:
-    check = found(replace(bare(), unreserved=Fact(unreserved)))["limits/concurrent executions"]
+    check = found(replace(bare(), unreserved=QueryResult(unreserved)))[
+        "limits/concurrent executions"
+    ]
     assert check.state is state
     assert "will reserve 13" in check.seen
 
@@ -130,7 +136,7 @@ def test_an_id_that_is_adopted_and_not_there_is_named_beside_what_is() -> None:
 
 
 def test_one_resource_of_the_stack_is_enough_to_miss_the_others() -> None:
-    half = replace(bare(), application=Fact("ECS"))
+    half = replace(bare(), application=QueryResult("ECS"))
     assert "deployment/deployment group" in of(CheckState.FAIL, half)
     assert "service/service" in of(CheckState.FAIL, half)
 
@@ -156,14 +162,16 @@ def test_listeners_speak_what_the_configuration_says_or_better(
     balancer = replace(EXPECTED.load_balancer, plain_http=scheme == "http")
     adopt = Adopt(production_listener=arns[0], test_listener=arns[1])
     expected = expecting(load_balancer=balancer, adopt=adopt)
-    here = fit(listeners=Fact(tuple(spoken)))
+    here = fit(listeners=QueryResult(tuple(spoken)))
     bad = {name for name in of(CheckState.FAIL, here, expected) if name.endswith(" listener")}
     assert bad == ({f"traffic/{('production', 'test')[at]} listener"} if wrong else set())
 
 
 def test_a_deployment_under_way_is_no_fault_and_its_weights_are_not() -> None:
     weights = listener(0, weights={BLUE: 60, GREEN: 40})
-    shifting = fit(active=Fact("d-1"), **weights, **balanced(1, targets={"10.0.0.9": "healthy"}))
+    shifting = fit(
+        active=QueryResult("d-1"), **weights, **balanced(1, targets={"10.0.0.9": "healthy"})
+    )
     assert not of(CheckState.FAIL, shifting)
     assert "d-1" in found(shifting)["deployment/under way"].seen
     assert found(shifting)["Raft/handover"].state is CheckState.SKIP
@@ -171,15 +179,19 @@ def test_a_deployment_under_way_is_no_fault_and_its_weights_are_not() -> None:
 
 def test_while_a_deployment_moves_votes_and_traffic_what_is_passing_is_no_fault() -> None:
     starting = replace(TARGETS[1], targets={"10.0.0.9": "initial: Elb.InitialHealthChecking"})
-    silent = Fact(
+    silent = QueryResult(
         ClusterState(
             cluster(green=["g1"], voters=["b1", "b2", "b3", "g1"], down=["g1"]), stopped=False
         )
     )
-    moving = fit(active=Fact("d-1"), targets=Fact((TARGETS[0], starting)), observation=silent)
+    moving = fit(
+        active=QueryResult("d-1"), targets=QueryResult((TARGETS[0], starting)), observation=silent
+    )
     assert not of(CheckState.FAIL, moving)
     just_begun = replace(
-        moving, active=Fact(""), observation=Fact(replace(silent.required, busy="d-1"))
+        moving,
+        active=QueryResult(""),
+        observation=QueryResult(replace(silent.required, busy="d-1")),
     )
     assert "Raft/every node answers" not in of(CheckState.FAIL, just_begun)
     assert "d-1" in found(moving)["Raft/every node answers"].seen
@@ -197,7 +209,7 @@ def test_one_task_more_while_a_node_is_replaced_is_no_fault() -> None:
 def test_a_service_of_codedeploys_is_led_to_ecs() -> None:
     says = DeploymentSetup("ECS", "", ("app-cluster/app",), *(frozenset[str](),) * 4, alarms=())
     roles = {kind: role for kind, role in fit().roles.items() if kind != "deployment"}
-    facts = fit(application=Fact(), setup=Fact(says), roles=roles)
+    facts = fit(application=QueryResult(), setup=QueryResult(says), roles=roles)
     engine_alone, moved = (
         expecting(deployment=Deployment(engine="ecs", moved_from_codedeploy=moves))
         for moves in (False, True)
@@ -217,18 +229,18 @@ def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> 
 
     def says(tested: str) -> Check:
         both = replace(production, weights={blue.arn: 1}), replace(test, weights={tested: 1})
-        return found(fit(listeners=Fact(both)), moved)[name]
+        return found(fit(listeners=QueryResult(both)), moved)[name]
 
     assert (says(green.arn).state, says(blue.arn).state) == (CheckState.OK, CheckState.FAIL)
     assert says(blue.arn).seen == f"{green.name} isn't attached to either listener"
     for unknown in ("listeners", "targets"):
-        facts = fit(**{unknown: Fact(unknown="you may not look")})
+        facts = fit(**{unknown: QueryResult(unknown="you may not look")})
         assert found(facts, moved)[name].state is CheckState.SKIP
 
 
 def test_endpoints_stand_in_for_a_way_out() -> None:
     assert not of(CheckState.FAIL, fit(**PRIVATE))
-    fewer = replace(fit(**PRIVATE), endpoints=Fact({"ecs": Endpoint()}))
+    fewer = replace(fit(**PRIVATE), endpoints=QueryResult({"ecs": Endpoint()}))
     assert "ecr.dkr" in found(fewer)["network/way out of tasks"].seen
     assert "ecr.dkr" not in found(fewer)["network/way out of functions"].seen
 
@@ -249,7 +261,7 @@ def test_endpoints_stand_in_for_a_way_out() -> None:
     ],
 )
 def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> None:
-    facts = replace(fit(**PRIVATE), endpoints=Fact(ENDPOINTS | {"ecs": endpoint}))
+    facts = replace(fit(**PRIVATE), endpoints=QueryResult(ENDPOINTS | {"ecs": endpoint}))
     check = found(facts)["network/way out of functions"]
     assert check.state == CheckState.FAIL
     assert seen in check.seen
@@ -259,10 +271,10 @@ def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> Non
 def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:
     expected = expecting(checks=(OwnCheck("smoke", function="orders-smoke"),))
     name = "deployment/function orders-smoke"
-    functions: dict[CheckState, tuple[Fact[Function], ...]] = {
-        CheckState.OK: (Fact(Function("", "arn:r", None)),),
-        CheckState.FAIL: (Fact(Function("Pending creating", "arn:r", None)), Fact()),
-        CheckState.SKIP: (Fact(unknown="you may not look"),),
+    functions: dict[CheckState, tuple[QueryResult[Function], ...]] = {
+        CheckState.OK: (QueryResult(Function("", "arn:r", None)),),
+        CheckState.FAIL: (QueryResult(Function("Pending creating", "arn:r", None)), QueryResult()),
+        CheckState.SKIP: (QueryResult(unknown="you may not look"),),
     }
     for state, function in ((state, one) for state, some in functions.items() for one in some):
         facts = fit(own_functions={"orders-smoke": function})
@@ -279,7 +291,7 @@ def test_the_bootstrap_needs_a_way_to_its_table() -> None:
 
 
 def test_who_nobody_knows_is_asked_nothing() -> None:
-    checks = found(Account(identity=Fact(unknown="no AWS credentials were found")))
+    checks = found(Account(identity=QueryResult(unknown="no AWS credentials were found")))
     assert checks["account/who am I"].state is CheckState.FAIL
     assert {one.state for name, one in checks.items() if "/all of it" in name} == {CheckState.SKIP}
 
@@ -299,7 +311,7 @@ def test_not_being_allowed_to_look_is_never_ng(names: set[str]) -> None:
 @settings(max_examples=50, deadline=None)
 @given(some_queries, some_queries)
 def test_whatever_is_missing_it_is_told_and_never_raises(gone: set[str], denied: set[str]) -> None:
-    facts = changed(gone, Fact())
+    facts = changed(gone, QueryResult())
     both: dict[str, Any] = {name: DENIED for name in denied if name in SINGLE}
     facts = replace(facts, **both)
     for check in found(facts).values():
@@ -335,8 +347,8 @@ def test_what_the_functions_will_refuse_is_told_beforehand(
 
 def test_without_an_image_nobody_says_that_it_is_allowed() -> None:
     name = "images/image is allowed"
-    unread: dict[str, Any] = {"definition": Fact(unknown="because ECS did not answer")}
-    unmade: dict[str, Any] = {"repository": Fact()}
+    unread: dict[str, Any] = {"definition": QueryResult(unknown="because ECS did not answer")}
+    unmade: dict[str, Any] = {"repository": QueryResult()}
     for lacking in (unread, unmade, container(name="other")):
         assert found(fit(**lacking))[name].state is CheckState.SKIP
 
@@ -359,16 +371,22 @@ def test_without_locks_between_deployments_ecs_must_not_rebalance() -> None:
 
 
 def test_a_service_without_automatic_scaling_keeps_its_tasks() -> None:
-    assert found(fit(scaling=Fact()))["voters/fewest tasks"].state is CheckState.OK
+    assert found(fit(scaling=QueryResult()))["voters/fewest tasks"].state is CheckState.OK
     expected = expecting(scaling=Scaling(enabled=True, minimum=3))
     assert found(bare(), expected)["voters/fewest tasks"].state is CheckState.OK
 
 
 @pytest.mark.parametrize(
     ("bucket", "state"),
-    [(Fact(True), CheckState.OK), (Fact(False), CheckState.FAIL), (Fact(), CheckState.FAIL)],
+    [
+        (QueryResult(True), CheckState.OK),
+        (QueryResult(False), CheckState.FAIL),
+        (QueryResult(), CheckState.FAIL),
+    ],
 )
-def test_snapshots_need_a_bucket_that_is_closed(bucket: Fact[bool], state: CheckState) -> None:
+def test_snapshots_need_a_bucket_that_is_closed(
+    bucket: QueryResult[bool], state: CheckState
+) -> None:
     name = "Raft/bucket for snapshots"
     wanted = expecting(raft=replace(EXPECTED.raft, snapshot_days=30))
     assert found(fit(snapshots=bucket), wanted)[name].state is state
@@ -394,7 +412,7 @@ def test_an_even_number_of_tasks_is_no_fault_if_an_odd_number_votes(
 
 
 def test_before_the_stacks_only_listeners_that_are_adopted_must_exist() -> None:
-    there = replace(bare(), balancer=fit().balancer, listeners=Fact(()))
+    there = replace(bare(), balancer=fit().balancer, listeners=QueryResult(()))
     expected = expecting(adopt=Adopt(load_balancer="arn:lb", production_listener="arn:listener/80"))
     checks = found(there, expected)
     assert checks["traffic/production listener"].state is CheckState.FAIL
@@ -433,5 +451,5 @@ def test_all_secrets_of_an_adopted_service_must_be_there_and_each_is_looked_for_
     ],
 )
 def test_a_tag_that_is_excepted_from_immutability_must_not_serve(image, state):
-    repository = Fact(Repository(True, OWN, ("latest", "dev-*")))
+    repository = QueryResult(Repository(True, OWN, ("latest", "dev-*")))
     assert found(fit(repository=repository, **container(image=image)))["images/tags"].state is state

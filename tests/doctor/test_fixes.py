@@ -21,7 +21,7 @@ from awsstage.core.world import CREDENTIALS, REGION
 from awsstage.testing.service import engine, stage, until
 from awsstage.vpc.network import Interface, why_no_way
 from quorumshift.cli.main import main
-from quorumshift.doctor import pasting
+from quorumshift.doctor import fix_snippets
 
 pytestmark = pytest.mark.slow
 __all__ = ["engine"]
@@ -197,7 +197,7 @@ def test_a_pasted_fix_mends_its_check_and_harms_nothing(team, spoil):
     name, called = spoil(team) or name, set()
 
     def record(frame, event, _):
-        if event == "call" and frame.f_code.co_filename == pasting.__file__:
+        if event == "call" and frame.f_code.co_filename == fix_snippets.__file__:
             called.add(frame.f_code.co_name)
 
     with contextlib.ExitStack() as profiled:
@@ -221,7 +221,7 @@ def test_a_pasted_fix_mends_its_check_and_harms_nothing(team, spoil):
 
 
 def test_each_fix_that_can_be_pasted_is_among_those():
-    functions = {name for name, one in vars(pasting).items() if inspect.isfunction(one)}
+    functions = {name for name, one in vars(fix_snippets).items() if inspect.isfunction(one)}
     assert functions - {"together"} == {name for _, names in SPOILT.values() for name in names}
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from quorumshift.config import load
-from quorumshift.doctor.checks import NOT_YET, CheckState, Fact, PendingStacks
+from quorumshift.doctor.checks import NOT_YET, CheckState, PendingStacks, QueryResult
 from quorumshift.doctor.diagnose import diagnose, diagnose_group
 from quorumshift.doctor.network import (
     Side,
@@ -23,7 +23,7 @@ from quorumshift.doctor.roles import Role, hook_callers
 from quorumshift.doctor.service import Placement
 from quorumshift.doctor.traffic import listener_on
 from quorumshift.doctor.vpc import SecurityGroupRule
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership
+from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.engines.ecs.doctor import required_hooks
 from tests.doctor.accounts import (
@@ -69,32 +69,36 @@ def test_the_file_is_named_with_what_it_adopts() -> None:
 
 
 def test_an_account_needs_the_bootstrap_stack_in_version_6() -> None:
-    cases = {f"bootstrap {one}": case({"bootstrap": Fact(one)}) for one in ("5", "6", "new")}
+    cases = {f"bootstrap {one}": case({"bootstrap": QueryResult(one)}) for one in ("5", "6", "new")}
     compare("account", cases)
 
 
 def test_the_limits_must_leave_room_for_a_deployment() -> None:
     cases = {
-        "just enough": case({"quota": {"FARGATE": Fact(1.5)}, "unreserved": Fact(100)}),
-        "AWS tells no limits": case({"quota": {"FARGATE": Fact()}, "unreserved": Fact()}),
-        "nothing is reserved": case({"unreserved": Fact(10)}, functions={"reserve": False}),
-        "one hook is gone": case(function("app-after-install", Fact())),
+        "just enough": case(
+            {"quota": {"FARGATE": QueryResult(1.5)}, "unreserved": QueryResult(100)}
+        ),
+        "AWS tells no limits": case(
+            {"quota": {"FARGATE": QueryResult()}, "unreserved": QueryResult()}
+        ),
+        "nothing is reserved": case({"unreserved": QueryResult(10)}, functions={"reserve": False}),
+        "one hook is gone": case(function("app-after-install", QueryResult())),
     }
     compare("limits", cases)
 
 
 def functions_at(placement: Placement | None) -> dict[str, Any]:
-    return function("app-observe", Fact(replace(OBSERVE, placement=placement)))
+    return function("app-observe", QueryResult(replace(OBSERVE, placement=placement)))
 
 
 def adopted_networks() -> dict[str, Case]:
     adopt = {"vpc": "vpc-1", "private_subnets": ZONES}
     early = replace(bare(), **NETWORK)
-    vpc_alone = replace(bare(), vpc=Fact("vpc-1"), subnets=DENIED)
+    vpc_alone = replace(bare(), vpc=QueryResult("vpc-1"), subnets=DENIED)
     return {
         "adopted, before the stacks": case(vpc_alone, adopt=adopt),
         "adopted, half of the stacks": case(
-            replace(vpc_alone, application=Fact("ECS")), adopt=adopt
+            replace(vpc_alone, application=QueryResult("ECS")), adopt=adopt
         ),
         "adopted with a group for tasks": case(
             early, adopt={**adopt, "tasks_security_group": "sg-task"}
@@ -115,17 +119,21 @@ def test_each_side_must_reach_aws_and_the_others() -> None:
     public |= functions_at(Placement(ZONES, ("sg-fn",), public_ip=True))
     cases = {
         "subnets may not be read": case({"subnets": DENIED}),
-        "no security groups": case({"security_groups": Fact()}),
+        "no security groups": case({"security_groups": QueryResult()}),
         "only the load balancer is known": case({"service": DENIED, "functions": {}}),
         "functions outside the VPC": case(functions_at(None)),
         "subnets in another VPC": case(routed(vpc="vpc-2")),
         "a group in another VPC": case(guarded("sg-fn", vpc="vpc-2")),
-        "a load balancer in another VPC": case({"balancer": Fact(replace(BALANCER, vpc="vpc-2"))}),
+        "a load balancer in another VPC": case(
+            {"balancer": QueryResult(replace(BALANCER, vpc="vpc-2"))}
+        ),
         "public addresses": case(routed(gateway="igw-1") | public),
         "endpoints may not be read": case(shut_in | {"endpoints": DENIED}),
-        "no endpoints": case(shut_in | {"endpoints": Fact()}),
+        "no endpoints": case(shut_in | {"endpoints": QueryResult()}),
         "a gateway without a known address": case(routed(public_addresses=())),
-        "an internal load balancer": case({"balancer": Fact(replace(BALANCER, scheme="internal"))}),
+        "an internal load balancer": case(
+            {"balancer": QueryResult(replace(BALANCER, scheme="internal"))}
+        ),
     }
     compare("network", cases | adopted_networks())
 
@@ -163,7 +171,7 @@ def test_nobody_is_told_to_add_the_rule_that_a_stack_will_add(
 ) -> None:
     """EC2 refuses a rule twice, so the stack would fail."""
     closed = NETWORK | guarded(BALANCER.placement.groups[0], inbound=())
-    facts = replace(bare(), balancer=Fact(replace(BALANCER, scheme=scheme)), **closed)
+    facts = replace(bare(), balancer=QueryResult(replace(BALANCER, scheme=scheme)), **closed)
     given = case(facts, adopt={"vpc": "vpc-1", "private_subnets": ZONES, **adopt})
     last = diagnose_group("network", *given, PendingStacks("", NOT_YET)).checks[-1]
     assert (last.name, last.state) == ("functions → test listener", state)
@@ -249,7 +257,9 @@ def test_the_service_must_be_as_configured_unless_it_is_adopted() -> None:
             f"platform {one!r}": case(task_set(platform=one))
             for one in ("", "LATEST", "1.4", "1.x")
         },
-        "bridge mode": case({"definition": Fact(replace(DEFINITION, network_mode="bridge"))}),
+        "bridge mode": case(
+            {"definition": QueryResult(replace(DEFINITION, network_mode="bridge"))}
+        ),
         "a longer stop timeout is configured": case({}, service=slow),
         "the same, adopted": case({}, service=slow, adopt={"service": True}),
     }
@@ -257,15 +267,17 @@ def test_the_service_must_be_as_configured_unless_it_is_adopted() -> None:
 
 
 def zones(*names: str, busy: str = "") -> dict[str, Any]:
-    return {"observation": Fact(ClusterState(spread(*names), stopped=False, busy=busy))}
+    return {"observation": QueryResult(ClusterState(spread(*names), stopped=False, busy=busy))}
 
 
 def test_a_quorum_must_outlive_a_zone_spot_rebalancing_and_scaling() -> None:
     cases = {
         "zones in another order": case(zones("zone-2", "zone-1", "zone-0")),
         "one zone is not known": case(zones("a", "a", "")),
-        "no voters": case({"observation": Fact(ClusterState(cluster(blue=()), stopped=False))}),
-        "a deployment runs": case(zones("a", "a", "b") | {"active": Fact("d-1")}),
+        "no voters": case(
+            {"observation": QueryResult(ClusterState(cluster(blue=()), stopped=False))}
+        ),
+        "a deployment runs": case(zones("a", "a", "b") | {"active": QueryResult("d-1")}),
         "a deployment has just begun": case(zones("a", "a", "b", busy="d-2")),
         "Spot, and no task set": case(service(sets=(), providers={"FARGATE_SPOT": 1})),
         "rebalancing is not told": case(service(rebalancing="")),
@@ -273,9 +285,9 @@ def test_a_quorum_must_outlive_a_zone_spot_rebalancing_and_scaling() -> None:
             service(rebalancing="DISABLED"), raft={"reconcile": False}
         ),
         "scaling is only configured": case(
-            {"scaling": Fact()}, scaling={"enabled": True, "minimum": 5}
+            {"scaling": QueryResult()}, scaling={"enabled": True, "minimum": 5}
         ),
-        "adopted, with too few tasks": case({"scaling": Fact(2)}, adopt={"service": True}),
+        "adopted, with too few tasks": case({"scaling": QueryResult(2)}, adopt={"service": True}),
     }
     for path in ("/health", "/health?serializable=true", "/livez"):
         cases[f"etcd's {path}"] = case({}, service={"health_port": 2379, "health_path": path})
@@ -285,8 +297,8 @@ def test_a_quorum_must_outlive_a_zone_spot_rebalancing_and_scaling() -> None:
 def targets() -> dict[str, Case]:
     passing = {"a": "initial: Elb.Registering", "b": "draining", "c": "unused: Target.NotInUse"}
     return {
-        "no target groups": case({"targets": Fact()}),
-        "an empty list of target groups": case({"targets": Fact(())}),
+        "no target groups": case({"targets": QueryResult()}),
+        "an empty list of target groups": case({"targets": QueryResult(())}),
         "no task runs": case(task_set(running=0) | balanced(0, targets={})),
         "no target is healthy yet": case(balanced(0, targets=passing)),
         "an ill target beside enough healthy ones": case(balanced(1, targets={"a": "unhealthy"})),
@@ -296,7 +308,7 @@ def targets() -> dict[str, Case]:
 
 
 def kinds() -> dict[str, Case]:
-    internal = {"balancer": Fact(replace(BALANCER, scheme="internal"))}
+    internal = {"balancer": QueryResult(replace(BALANCER, scheme="internal"))}
     grpc = {"grpc": True}
     checked = balanced(0, protocol="GRPC", health_path="/AWS.ALB/healthcheck", health_port="8080")
     own = balanced(0, protocol="GRPC", health_path="/shop.Orders/Ping")
@@ -318,9 +330,9 @@ def test_each_listener_must_send_all_requests_to_one_of_the_two_groups() -> None
     adopt = {"load_balancer": "arn:lb", "blue_target_group": BLUE, "green_target_group": GREEN}
     cases = {
         "adopted, and not there": case(bare(), adopt=adopt),
-        "not active yet": case({"balancer": Fact(replace(BALANCER, state="provisioning"))}),
+        "not active yet": case({"balancer": QueryResult(replace(BALANCER, state="provisioning"))}),
         "the load balancer may not be read": case({"balancer": DENIED}),
-        "no listeners": case({"listeners": Fact(())}),
+        "no listeners": case({"listeners": QueryResult(())}),
         "a listener that forwards nothing": case(listener(1, weights={})),
         "split, by ECS": case(
             listener(1, weights={GREEN: 10, BLUE: 90}), deployment={"engine": "ecs"}
@@ -343,7 +355,8 @@ def by_ecs() -> dict[str, Case]:
         "by ECS, a hook is gone": case(group(hooks=fewer) | {"service": DENIED}, deployment=ecs),
         "by ECS, alarms off": case(group(hooks=hooks, alarms_off=True), deployment=ecs),
         "by ECS, alarms off, and one rings": case(
-            group(hooks=hooks, alarms_off=True) | {"alarms": Fact({"slow": "ALARM", "ill": "OK"})},
+            group(hooks=hooks, alarms_off=True)
+            | {"alarms": QueryResult({"slow": "ALARM", "ill": "OK"})},
             deployment=ecs,
         ),
         "by ECS, stripped of rules and of our hooks": case(
@@ -403,19 +416,19 @@ def test_an_adopted_service_of_ecs_is_no_sign_of_our_stack() -> None:
 
 def test_all_that_deploys_must_be_there_and_belong_to_the_service() -> None:
     unread = dict.fromkeys(("listeners", "targets", "alarms", "active"), DENIED)
-    own = {"smoke": Fact(OBSERVE), "new": Fact(replace(OBSERVE, problem="Pending"))}
+    own = {"smoke": QueryResult(OBSERVE), "new": QueryResult(replace(OBSERVE, problem="Pending"))}
     cases = {
         "an empty group": case(group(services=(), targets=frozenset())),
         "production on the test listener": case(group(production=frozenset({"arn:listener/9090"}))),
         "only the group may be read": case(unread),
-        "alarms were not looked for": case({"alarms": Fact()}),
+        "alarms were not looked for": case({"alarms": QueryResult()}),
         "one function may not be read": case(function("app-observe", DENIED)),
         "before the stacks, functions may not be read": case(
             replace(bare(), functions=dict.fromkeys(EXPECTED.functions, DENIED))
         ),
         "functions of the team": case({"own_functions": own}),
         "a state machine is deleted": case(
-            {"machines": {**fit().machines, "app-deploy": Fact("DELETING")}}
+            {"machines": {**fit().machines, "app-deploy": QueryResult("DELETING")}}
         ),
     }
     compare("deployment", cases | by_ecs() | adopted_from_ecs())
@@ -428,12 +441,15 @@ def with_hook_roles(
     callers: dict[str, str], hook: tuple[str, tuple[str, ...]] | None = None
 ) -> Case:
     """``callers``: function → role. ``hook``: whom the first role trusts, and what it is denied."""
-    held = {**fit().roles, "deployment": Fact(Role("d", "arn:d", frozenset({FIT[0]})))}
+    held = {**fit().roles, "deployment": QueryResult(Role("d", "arn:d", frozenset({FIT[0]})))}
     denied = dict(fit().denied)
     if hook:
-        held |= {"hook": Fact(Role("h", "arn:h", frozenset({hook[0]}))), "hook 2": Fact()}
-        denied |= {"hook": Fact(hook[1]), "hook 2": Fact()}
-    group = Fact(replace(GROUP, hook_roles=frozenset(callers.items())))
+        held |= {
+            "hook": QueryResult(Role("h", "arn:h", frozenset({hook[0]}))),
+            "hook 2": QueryResult(),
+        }
+        denied |= {"hook": QueryResult(hook[1]), "hook 2": QueryResult()}
+    group = QueryResult(replace(GROUP, hook_roles=frozenset(callers.items())))
     return case({"setup": group, "roles": held, "denied": denied}, deployment={"engine": "ecs"})
 
 
@@ -444,7 +460,7 @@ def test_each_role_must_trust_its_service_and_be_allowed_its_work() -> None:
         "adopted, and not looked for": case(
             bare(), adopt={"task_role": "arn:t", "execution_role": "arn:e"}
         ),
-        "no role to simulate": case({"denied": {**fit().denied, "register": Fact()}}),
+        "no role to simulate": case({"denied": {**fit().denied, "register": QueryResult()}}),
         "ECS deploys, with the role of CodeDeploy": case({}, deployment={"engine": "ecs"}),
         "ECS calls the hooks": with_hook_roles(dict.fromkeys(EXPECTED.hooks, "arn:h"), hook=FIT),
         "ECS cannot call the hooks": with_hook_roles(
@@ -468,7 +484,7 @@ def test_roles_and_their_hooks_are_named_in_the_same_order_each_time() -> None:
 
 def test_the_image_that_serves_must_be_there_and_be_allowed() -> None:
     cases = {
-        "the first image is gone": case({"first_image": Fact()}),
+        "the first image is gone": case({"first_image": QueryResult()}),
         "allowed, but by a tag": case(
             container(image="ghcr.io/owner/app:v1"), images={"allow": ("ghcr.io/owner/app",)}
         ),
@@ -478,7 +494,7 @@ def test_the_image_that_serves_must_be_there_and_be_allowed() -> None:
 
 def test_the_project_must_build_the_repository_that_is_configured() -> None:
     cases = {
-        "nothing is built": case({"project": Fact()}, build={"repository": ""}),
+        "nothing is built": case({"project": QueryResult()}, build={"repository": ""}),
         "configured with .git": case({}, build={"repository": "https://github.com/owner/app.git"}),
     }
     compare("build", cases)
@@ -488,7 +504,7 @@ def test_each_secret_must_exist() -> None:
     arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:login-AbCdEf"
     compare(
         "secrets",
-        {"none": case({"secrets": {}}), "by its ARN": case({"secrets": {arn: Fact(False)}})},
+        {"none": case({"secrets": {}}), "by its ARN": case({"secrets": {arn: QueryResult(False)}})},
     )
 
 
@@ -501,9 +517,9 @@ def test_an_observation_of_the_cluster_shows_that_the_database_answers() -> None
 def test_whoever_is_to_get_messages_must_have_confirmed() -> None:
     none = {"email": ""}
     cases = {
-        "the subscription has expired": case({"topic": Fact(Topic(0, 0))}),
-        "no e-mail, no subscriber": case({"topic": Fact(Topic(0, 0))}, notifications=none),
-        "no e-mail, one is pending": case({"topic": Fact(Topic(0, 1))}, notifications=none),
+        "the subscription has expired": case({"topic": QueryResult(Topic(0, 0))}),
+        "no e-mail, no subscriber": case({"topic": QueryResult(Topic(0, 0))}, notifications=none),
+        "no e-mail, one is pending": case({"topic": QueryResult(Topic(0, 1))}, notifications=none),
         "no e-mail, one has confirmed": case({}, notifications=none),
     }
     compare("notifications", cases)
@@ -511,26 +527,28 @@ def test_whoever_is_to_get_messages_must_have_confirmed() -> None:
 
 def test_a_canary_that_is_off_is_no_fault() -> None:
     cases = {
-        "not wanted": case({"schedule": Fact()}, schedule={"enabled": False}),
-        "switched off": case({"schedule": Fact(Canary(False, "rate(1 day)", "arn:deploy"))}),
+        "not wanted": case({"schedule": QueryResult()}, schedule={"enabled": False}),
+        "switched off": case({"schedule": QueryResult(Canary(False, "rate(1 day)", "arn:deploy"))}),
     }
     compare("schedule", cases)
 
 
 def observed(found: ClusterObservation, busy: str = "") -> dict[str, Any]:
-    return {"observation": Fact(ClusterState(found, stopped=False, busy=busy))}
+    return {"observation": QueryResult(ClusterState(found, stopped=False, busy=busy))}
 
 
 def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
-    local = replace(cluster(membership=Membership.LOCAL), unknown=("No quorum answers.",))
+    local = replace(cluster(membership=MemberListSource.LOCAL), unknown=("No quorum answers.",))
     unable = replace(EXPECTED, dialect=replace(EXPECTED.dialect, removal=False))
     late = cluster(green="xyz", voters=["b1", *"xyz"], leader="x")
     locked = (replace(one, locked_until=1e5) if one.address in "xyz" else one for one in late.nodes)
     cases = {
         "one step is left": case(observed(replace(late, nodes=tuple(locked)))),
         "green lacks tasks": case(observed(cluster(green=["g1"]))),
-        "Observe is gone": case(function("app-observe", Fact()) | {"observation": Fact()}),
-        "no functions": case({"functions": {}, "observation": Fact()}),
+        "Observe is gone": case(
+            function("app-observe", QueryResult()) | {"observation": QueryResult()}
+        ),
+        "no functions": case({"functions": {}, "observation": QueryResult()}),
         "no nodes": case(observed(cluster(blue=()))),
         "a deployment has just begun": case(observed(cluster(green=["g1"]), busy="d-1")),
         "a list that is not confirmed": case(observed(local)),
@@ -540,11 +558,11 @@ def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
         "one task is wanted": case(observed(replace(cluster(), desired=1))),
         "a deployment has no hooks": case(
             {
-                "observation": Fact(ClusterState(cluster(), False, unguarded="d-1")),
-                "active": Fact("d-1"),
+                "observation": QueryResult(ClusterState(cluster(), False, unguarded="d-1")),
+                "active": QueryResult("d-1"),
             }
         ),
-        "snapshots": case({"snapshots": Fact(True)}, raft={"snapshot_days": 1}),
+        "snapshots": case({"snapshots": QueryResult(True)}, raft={"snapshot_days": 1}),
     }
     compare("Raft", cases)
 

@@ -7,7 +7,7 @@ import pytest
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.config import load
-from quorumshift.doctor.checks import WARNING, CheckState, Fact
+from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.notifications import Topic
 from quorumshift.doctor.queries import look_up
 from tests.adapters.aws.api import Api, refusal
@@ -60,9 +60,9 @@ def test_a_local_certificate_or_plain_http_passes(certificate):
         (bare(), "prod", {"email": "on-call@example.com"}, False),
         (bare(), "prod", {"slack_secret": "webhook"}, False),
         (fit(), "prod", {}, False),
-        (fit(topic=Fact(Topic(0, 0))), "prod", {}, True),
-        (fit(topic=Fact(Topic(0, 0))), "prod", {"slack_secret": "webhook"}, True),
-        (fit(topic=Fact(Topic(0, 0))), "staging", {}, False),
+        (fit(topic=QueryResult(Topic(0, 0))), "prod", {}, True),
+        (fit(topic=QueryResult(Topic(0, 0))), "prod", {"slack_secret": "webhook"}, True),
+        (fit(topic=QueryResult(Topic(0, 0))), "staging", {}, False),
     ],
 )
 def test_production_without_a_recipient_gets_a_warning(facts, environment, keys, warns):

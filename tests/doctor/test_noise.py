@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorumshift.doctor.checks import Checklist, CheckState, Fact
+from quorumshift.doctor.checks import Checklist, CheckState, QueryResult
 from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.report import as_json, as_text
 from quorumshift.domain.releases import VERSION, StackRelease
@@ -36,12 +36,20 @@ def failures(expected, deleted="", release=VERSION, **more):
     """Return the failed checks in an account that has only the observer's resources."""
     function = fit().functions["app-observe"]
     existing = {*OBSERVER.functions} - {deleted}
-    functions = {name: function if name in existing else Fact() for name in GUARD.functions}
-    facts = fit(functions=functions, schedule=Fact(), project=Fact(), topic=Fact(), **more)
-    facts.service = Fact(
+    functions = {name: function if name in existing else QueryResult() for name in GUARD.functions}
+    facts = fit(
+        functions=functions,
+        schedule=QueryResult(),
+        project=QueryResult(),
+        topic=QueryResult(),
+        **more,
+    )
+    facts.service = QueryResult(
         replace(facts.service.value, described={"serviceName": "app", "desiredCount": 3})
     )
-    facts.observation = Fact(replace(facts.observation.value, release=StackRelease(release, ())))
+    facts.observation = QueryResult(
+        replace(facts.observation.value, release=StackRelease(release, ()))
+    )
     checks = (check for group in diagnose(expected, facts) for check in group.checks)
     return {check.name: check for check in checks if check.state is CheckState.FAIL}
 
@@ -55,7 +63,7 @@ def test_resources_that_the_update_creates_are_not_failures():
     [(OBSERVER, OBSERVER, False), (OBSERVER, GUARD, False), (GUARD, GUARD, True)],
 )
 def test_an_observing_guard_is_not_expected_to_pass_roles(installed, wanted, fails):
-    denied = {"register": Fact(("iam:PassRole on role/execution is denied",))}
+    denied = {"register": QueryResult(("iam:PassRole on role/execution is denied",))}
     failed = failures(replace(wanted, installed=installed.configuration), denied=denied)
     assert ("roles may be passed" in failed) is fails
 

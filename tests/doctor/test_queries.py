@@ -26,7 +26,7 @@ from quorumshift.doctor.account import (
     read_github,
     read_unreserved,
 )
-from quorumshift.doctor.checks import CheckState, Fact
+from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.deployment import get_function, read_setup
 from quorumshift.doctor.diagnose import all_queries, diagnose, gather
 from quorumshift.doctor.expected import Expected
@@ -76,20 +76,27 @@ def answering(**apis: Api) -> Any:
 
 def account(clients: Any, expected: Expected = EXPECTED, observe: Any = None, **known: Any) -> Aws:
     """``known``: the answers of the queries that are not to run."""
-    aws, known = Aws(clients, REGION, observe, expected), {"identity": Fact(IDENTITY), **known}
+    aws, known = (
+        Aws(clients, REGION, observe, expected),
+        {"identity": QueryResult(IDENTITY), **known},
+    )
     by_name = {one.name: one for one in all_queries()}
     aws.answers |= {by_name[f"read_{name}"]: answer for name, answer in known.items()}
     return aws
 
 
-def serving(**changed: Any) -> Fact[Definition]:
+def serving(**changed: Any) -> QueryResult[Definition]:
     return container(**changed)["definition"]
 
 
 def network_of(clients: Any, place: Placement, **adopt: Any) -> Aws:
-    balancer = Fact(replace(BALANCER, placement=place))
+    balancer = QueryResult(replace(BALANCER, placement=place))
     return account(
-        clients, expecting(adopt=Adopt(**adopt)), service=Fact(), functions={}, balancer=balancer
+        clients,
+        expecting(adopt=Adopt(**adopt)),
+        service=QueryResult(),
+        functions={},
+        balancer=balancer,
     )
 
 
@@ -216,7 +223,10 @@ def test_a_function_that_was_reached_and_failed_is_told_from_one_that_was_not() 
         (refused, "not allowed: missing IAM permission lambda:InvokeFunction", None),
     ):
         aws = account(answering(), observe=Watching(error))
-        assert (aws[read_observation], aws[read_failure]) == (Fact(unknown=unknown), Fact(failure))
+        assert (aws[read_observation], aws[read_failure]) == (
+            QueryResult(unknown=unknown),
+            QueryResult(failure),
+        )
 
 
 def test_secrets_are_described_and_never_read(clients: Any) -> None:
@@ -329,9 +339,9 @@ def test_a_listener_that_forwards_to_one_group_gives_it_all() -> None:
     api = Api(
         "elbv2", describe_listeners={"Listeners": [listener]}, describe_rules={"Rules": rules}
     )
-    (found,) = account(answering(elbv2=api), EXPECTED, balancer=Fact(BALANCER), setup=Fact())[
-        read_listeners
-    ].required
+    (found,) = account(
+        answering(elbv2=api), EXPECTED, balancer=QueryResult(BALANCER), setup=QueryResult()
+    )[read_listeners].required
     assert (found.weights, found.sticky) == ({"arn:g": 1}, False)
     assert (found.protocol, found.ruled) == ("HTTPS", frozenset({"arn:other"}))
 
@@ -349,9 +359,9 @@ def test_on_a_shared_listener_the_rule_of_our_groups_is_read() -> None:
     )
     described = replace(EXPECTED.configuration.deployment, engine="ecs")
     by_ecs = replace(EXPECTED, configuration=replace(EXPECTED.configuration, deployment=described))
-    (found,) = account(answering(elbv2=api), by_ecs, balancer=Fact(BALANCER), setup=Fact())[
-        read_listeners
-    ].required
+    (found,) = account(
+        answering(elbv2=api), by_ecs, balancer=QueryResult(BALANCER), setup=QueryResult()
+    )[read_listeners].required
     assert (found.weights, found.ruled) == ({mine: 1}, frozenset({theirs}))
 
 
@@ -392,7 +402,7 @@ def test_an_image_is_looked_for_in_its_own_registry(image: str, which: str) -> N
 
 def test_a_bucket_for_snapshots_is_closed_only_if_its_settings_say_so(clients: Any) -> None:
     s3 = clients("s3")
-    functions = {EXPECTED.observe: Fact(replace(OBSERVE, snapshots="app-snapshots"))}
+    functions = {EXPECTED.observe: QueryResult(replace(OBSERVE, snapshots="app-snapshots"))}
     assert account(clients, functions=functions)[read_snapshots].absent
     s3.create_bucket(Bucket="app-snapshots")
     assert not account(clients, functions=functions)[read_snapshots].required
@@ -601,8 +611,10 @@ def test_the_execution_role_is_asked_for_whole_arns_of_secrets() -> None:
 def test_codedeploy_is_asked_for_what_a_deployment_does() -> None:
     identity = Identity("123456789012", "arn:aws-cn:iam::123456789012:user/ada", "cn-north-1")
     production, test = fit().listeners.required
-    listeners = Fact((replace(production, rule="arn:rule"), test))
-    aws = account(answering(), identity=Fact(identity), definition=serving(), listeners=listeners)
+    listeners = QueryResult((replace(production, rule="arn:rule"), test))
+    aws = account(
+        answering(), identity=QueryResult(identity), definition=serving(), listeners=listeners
+    )
     asked = EXPECTED.engine.role_permissions(aws, GROUP)
     by_action = {one.action: one.resources for one in asked}
     assert by_action["iam:PassRole"] == ("arn:t", "arn:e")

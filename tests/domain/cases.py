@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.data import from_json
+from quorumshift.domain.serialization import from_json
 
 TESTDATA = Path(__file__).parent.parent / "testdata"
 

@@ -8,11 +8,11 @@ from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     Task,
 )
 
@@ -23,7 +23,7 @@ def cluster(
     voters: Sequence[str] | None = None,
     down: Sequence[str] = (),
     at: float = 1000.0,
-    membership: Membership = Membership.CONFIRMED,
+    membership: MemberListSource = MemberListSource.CONFIRMED,
     leader: str | None = None,
 ) -> ClusterObservation:
     """Tasks are addresses. ``voters`` are members (default: blue), and all of them answer except
@@ -36,7 +36,7 @@ def cluster(
         members=tuple(RaftMember(f"id-{one}", one, RaftRole.VOTER) for one in members),
         membership=membership,
         reports={
-            one: Report(f"id-{one}", 7, f"id-{leading}", 100, 100)
+            one: MemberStatus(f"id-{one}", 7, f"id-{leading}", 100, 100)
             for one in members
             if one not in down
         },

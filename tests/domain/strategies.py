@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     Node,
     NodeCapabilities,
     RaftRole,
-    Report,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 
@@ -53,7 +53,7 @@ def node(
         ready=ready and not gone,
         locked_until=None if gone else locked_until,
         raft_id=f"id-{address}" if member else None,
-        report=Report(
+        report=MemberStatus(
             f"id-{address}",
             term,
             leader and f"id-{leader}",
@@ -111,7 +111,7 @@ def fleet(
     )
     wanted = desired if desired is not None else max(blue, green)
     inferred = leader in limited.split()
-    membership = Membership.INFERRED if inferred else Membership.CONFIRMED
+    membership = MemberListSource.INFERRED if inferred else MemberListSource.CONFIRMED
     return ClusterObservation(NOW, nodes, wanted, membership)
 
 
@@ -141,8 +141,10 @@ def observations(draw: st.DrawFn, members: int = 7) -> ClusterObservation:
         )
         for address in addresses
     ]
-    listed = [one for one in Membership if one is not Membership.DECLARED]  # never handed over
-    membership = draw(st.sampled_from([Membership.CONFIRMED] * 6 + listed))
+    listed = [
+        one for one in MemberListSource if one is not MemberListSource.DECLARED
+    ]  # never handed over
+    membership = draw(st.sampled_from([MemberListSource.CONFIRMED] * 6 + listed))
     return ClusterObservation(NOW, tuple(nodes), draw(st.integers(1, 5)), membership)
 
 

@@ -16,7 +16,7 @@ import quorumshift.usecases
 import tasks
 from quorumshift.domain.messages.failure import STATUS
 from quorumshift.domain.messages.headlines import Event
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
 
 
 def _classes() -> Iterator[type]:
@@ -64,7 +64,11 @@ def test_a_code_is_its_name_in_camel_case() -> None:
         for member in each:
             first, *rest = member.name.lower().split("_")
             code = first + "".join(word.capitalize() for word in rest)
-            if each in (Rule, Due, Event):  # people read these names, as in `one-at-a-time`
+            if each in (
+                Rule,
+                ReplacementReason,
+                Event,
+            ):  # people read these names, as in `one-at-a-time`
                 code = "-".join((first, *rest))
             label = f"{each.__name__}.{member.name}"
             assert member.value == OTHER_CODES.get(label, code), label

@@ -12,7 +12,7 @@ from hypothesis import given
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 from tests.domain.strategies import dialects, observations, policies
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from quorumshift.domain.cluster.degraded import is_degraded, suggest_override
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.degraded import find_unfit_tasks, plan_repair
-from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.steps import StepKind
 from tests.domain.handover.model.worlds import (
     BLUE,

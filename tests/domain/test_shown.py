@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 from quorumshift.domain.text import (
     as_json,
     comma_list,
+    escape_control_characters,
     job_data,
     job_line,
     markdown,
     one_line,
-    page,
 )
 
 SOME = "a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
@@ -40,9 +40,9 @@ def test_nothing_unsafe_is_left(text: str) -> None:
     assert unsafe(one_line(text)) == []
     assert unsafe(job_line(text)) == []
     assert unsafe(markdown(text)) == []
-    assert set(unsafe(page(text))) <= {"\n", "\t"}
+    assert set(unsafe(escape_control_characters(text))) <= {"\n", "\t"}
     assert set(unsafe(job_data(text))) <= {"\t"}
-    for shown in (one_line(text), page(text), as_json(text)):
+    for shown in (one_line(text), escape_control_characters(text), as_json(text)):
         shown.encode()
 
 
@@ -61,17 +61,19 @@ def test_json_is_for_people_unless_a_line_is_asked_for() -> None:
 @given(st.text(st.characters(codec=None)))
 @example("::")
 def test_what_was_shown_is_shown_the_same_again(text: str) -> None:
-    for show in (one_line, page, job_line):
+    for show in (one_line, escape_control_characters, job_line):
         assert show(show(text)) == show(text)
 
 
 def test_a_reader_sees_that_something_was_there_and_what() -> None:
-    assert page(SOME) == one_line(SOME) == job_line(SOME) == SHOWN
+    assert escape_control_characters(SOME) == one_line(SOME) == job_line(SOME) == SHOWN
 
 
 def test_words_of_every_language_stay() -> None:
     text = "naïve Größe Ω שלום مرحبا 日本 ✅ 👩‍💻 1 → 2, 50 %"  # what people write
-    assert (page(text), one_line(text), job_line(text), markdown(text)) == (text,) * 4
+    assert (escape_control_characters(text), one_line(text), job_line(text), markdown(text)) == (
+        text,
+    ) * 4
     assert text in as_json(text)
 
 

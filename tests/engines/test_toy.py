@@ -10,7 +10,7 @@ from quorumshift.config import load
 from quorumshift.config.settings import Settings
 from quorumshift.doctor import traffic
 from quorumshift.doctor.expected import Expected
-from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.function_specs import specs_for
 from quorumshift.wiring import Wiring
@@ -33,7 +33,7 @@ def test_without_its_line_it_is_unknown():
 
 
 def test_a_use_case_runs_on_its_adapters(configuration):
-    store = {"d-1": Progress.RUNNING.value}
+    store = {"d-1": DeploymentStatus.RUNNING.value}
     ssm = Mock(
         get_parameter=lambda Name: store[Name],
         put_parameter=lambda Name, Value: store.update({Name: Value}),
@@ -43,7 +43,7 @@ def test_a_use_case_runs_on_its_adapters(configuration):
 
     was_running, deployment = wiring.monitor.stop("d-1", None)
 
-    assert (was_running, deployment.progress) == (True, Progress.STOPPED)
+    assert (was_running, deployment.progress) == (True, DeploymentStatus.STOPPED)
 
 
 def test_functions_get_its_actions_and_no_other_engines(configuration):

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.steps import Step
@@ -15,11 +15,11 @@ from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.knowledge import Invocation, Knowledge, Reading
-from quorumshift.guard.model.memory import WAIT, DoneStep, Poll
+from quorumshift.guard.model.loop_context import Invocation, LazyInput, LoopContext
 from quorumshift.guard.model.moves import Decision, Move
-from quorumshift.guard.model.observation import Limits
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.observation import GuardSettings
+from quorumshift.guard.model.poll_state import WAIT, DoneStep, PollState
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.observations import DOWN, observation, says
 from tests.guard.situations import record
@@ -29,12 +29,12 @@ BEGUN = "good0 > new1 | good0 > new1 | good0 > new1"
 ONE_NEW = "good0 > new1 | good0 > new1 | new1"
 ALL_NEW = "new1 | new1 | new1"
 RUNNING = record("new1 new1 new1", "good0 good0 good0")
-HELD = replace(RUNNING, status=Status.HELD, held_at=("new1",) * 3, message="it is late.")
+HELD = replace(RUNNING, status=RecordStatus.HELD, held_at=("new1",) * 3, message="it is late.")
 NO_QUORUM = {
     "n0": says(leader=None),
     "n1": DOWN,
     "n2": DOWN,
-    "cluster": {"membership": Membership.UNKNOWN},
+    "cluster": {"membership": MemberListSource.UNKNOWN},
 }
 UNLOCK = Unlock(900.0, 2000.0, {"s0": ()})
 IDENTITY = Identity("", ("id-n0", "id-n1", "id-n2"), (0, 100))
@@ -77,8 +77,8 @@ def changed(known, **changes):
     may also be the poll's ``memory`` or ``cache``, or the decision's ``move``."""
     owners = {"memory": "poll", "cache": "poll", "move": "decision"}
     for name, value in changes.items():
-        if isinstance(reading := getattr(Knowledge, name, None), Reading):
-            known = known.with_reading(reading, value)
+        if isinstance(reading := getattr(LoopContext, name, None), LazyInput):
+            known = known.with_input(reading, value)
             continue
         owner = getattr(known, owners[name]) if name in owners else known
         part = replace(getattr(owner, name), **value) if isinstance(value, dict) else value
@@ -88,27 +88,27 @@ def changed(known, **changes):
 
 
 def _knowledge(observation, poll):
-    return Knowledge(
-        Limits(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None),
+    return LoopContext(
+        GuardSettings(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None),
         Policy(stabilisation_seconds=10, settle_deadline_seconds=300, lock_minutes=60),
         Invocation(990.0, poll, 30),
         1000.0,
         poll,
         decision=Decision(poll, observation.state, Move("It waits.", pending=False)),
-        readings={"observation": observation},
+        inputs={"observation": observation},
     )
 
 
 def polling(observation=DEPLOYING, **changes):
     """What an execution knows of three static nodes."""
-    poll = Poll.first("r-1", 900.0, 3600, Phase.REPLACING)
-    poll = replace(poll, at=1000.0, meaning=WAIT, cache=Cache(observation.record, Identity()))
+    poll = PollState.first("r-1", 900.0, 3600, Phase.REPLACING)
+    poll = replace(poll, at=1000.0, assessment=WAIT, cache=Cache(observation.record, Identity()))
     return changed(_knowledge(observation, poll), **changes)
 
 
 def reconciling(observation=HEALTHY, **changes):
     """What a reconciler knows of them."""
-    known = _knowledge(observation, Poll.without_execution(1000.0))
+    known = _knowledge(observation, PollState.without_execution(1000.0))
     return changed(known, **{"stored": observation.state, "state": observation.state} | changes)
 
 

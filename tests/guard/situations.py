@@ -8,13 +8,13 @@ times that number, unless it names a second: ``new1:failed@900``.
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.metadata import DeploymentMetadata
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.request.request import Request
-from quorumshift.guard.model.events import Requested, Situation
-from quorumshift.guard.model.record import Record
-from quorumshift.guard.model.services import RanTask, ServiceState, Target
-from quorumshift.guard.model.setups import hashes
+from quorumshift.guard.model.events import Requested, TransitionContext
+from quorumshift.guard.model.record import DeploymentRecord
+from quorumshift.guard.model.service_settings import hashes
+from quorumshift.guard.model.services import EcsDeploymentRef, RanTask, ServiceState
 from quorumshift.guard.model.versions import Image, Version, fingerprint
 
 _VERSIONS = {
@@ -58,7 +58,7 @@ def of_task(deployment, *, pulled=True):
 
 
 def target(deployment):
-    return Target(deployment, version(deployment).revision, 100.0 * int(deployment[-1]))
+    return EcsDeploymentRef(deployment, version(deployment).revision, 100.0 * int(deployment[-1]))
 
 
 def _task(name, place, text):
@@ -111,7 +111,7 @@ def services(text, **more):
 
 
 def situation(text, now=1000.0, *, desired=None, given_up=(), **keys):
-    return Situation(services(text, desired=desired, given_up=given_up), now, **keys)
+    return TransitionContext(services(text, desired=desired, given_up=given_up), now, **keys)
 
 
 def each(kind, text):
@@ -119,19 +119,27 @@ def each(kind, text):
     return {f"s{n}": kind(one) for n, one in enumerate(text.split()) if one != "-"}
 
 
-def record(targets="new1", good="good0", *, tried="", back="", final=False, **fields):
+def record(
+    targets="new1",
+    good="good0",
+    *,
+    target_versions="",
+    rollback_deployments="",
+    final=False,
+    **fields,
+):
     """A running deployment. ``final``: it is marked as irreversible."""
     versions = each(version, good)
-    return Record(
+    return DeploymentRecord(
         **{
             "id": "r-1",
-            "mark": Mark("1", 2, irreversible=final),
+            "metadata": DeploymentMetadata("1", 2, irreversible=final),
             "began": 1000.0,
             "before": {name: one.revision for name, one in versions.items()},
             "targets": each(target, targets),
             "versions": versions,
-            "tried": each(version, tried),
-            "back": each(target, back),
+            "target_versions": each(version, target_versions),
+            "rollback_deployments": each(target, rollback_deployments),
             **fields,
         }
     )

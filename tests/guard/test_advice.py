@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
+from quorumshift.domain.recovery.gaps import QUORUM_LOST, ProtectionGap
 from quorumshift.guard.decisions import reminders
 from quorumshift.guard.decisions.advice import (
     WITHOUT_SNAPSHOT,
@@ -22,7 +22,7 @@ from quorumshift.guard.decisions.advice import (
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.identity import outsiders, sparing
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
@@ -40,13 +40,13 @@ from tests.guard.test_decision import (
 )
 from tests.guard.test_outage import ALONE, DECLARED, SAID, STALLED, TWO
 
-LOCAL = {"cluster": {"membership": Membership.LOCAL}}
+LOCAL = {"cluster": {"membership": MemberListSource.LOCAL}}
 UNLOCK = {"unlock": Unlock(0, 2000, {})}
-HELD = {"status": Status.HELD, "held_at": ("new1",) * 3, "bad": ("new1",)}
+HELD = {"status": RecordStatus.HELD, "held_at": ("new1",) * 3, "failed_deployment_ids": ("new1",)}
 WAITS = "good0 > new1 | good0 > new1 | good0 > new1 | new1"
 FIVE = record("new1 " * 5, "good0 " * 5)
 FIVE_BACK = "good0 | good0 | good0 | new1:sick > good2 | new1 > good2"
-FIVE_TURNED = replace(FIVE, status=Status.ROLLING_BACK, bad=("new1",))
+FIVE_TURNED = replace(FIVE, status=RecordStatus.ROLLING_BACK, failed_deployment_ids=("new1",))
 STARTS = {**DOWN, **UNLOCKED}
 LATE = Watch("r-1", 2000, failure="it hangs")
 
@@ -64,7 +64,12 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         (BEGUN, three(**HELD), TWO, "`quorumshift unlock s1 s2`"),
         (BEGUN, three(**HELD, ended_by=EndedBy.CHECK), SAID, "deploy a fix"),
         (ONE, three(**HELD, ended_by=EndedBy.CHECK), SAID, ""),
-        (OLD, None, {"n1": says(complaint="is cut off"), **DECLARED}, "`quorumshift replace s1`"),
+        (
+            OLD,
+            None,
+            {"n1": says(unhealthy_reason="is cut off"), **DECLARED},
+            "`quorumshift replace s1`",
+        ),
         (OLD, None, {"n1": DOWN}, "`quorumshift replace s1`"),
         (OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
         (OLD, None, SAID, "`quorumshift replace s1`"),
@@ -107,11 +112,20 @@ def advice(text, known=None, limits=STATIC, state=None, **keys):
         ),
         ("good0 | good0 | good0 > new1", three("- - new1"), STALLED, "`quorumshift unlock s2`"),
         (ONE, three(), {**SAID, "n2": ALONE | UNLOCKED, "n0": DOWN}, "`quorumshift unlock s0 s1`"),
-        (ONE, three(bad=("new1",), foreign=True, ungated=True), {"n2": DOWN}, ""),
+        (
+            ONE,
+            three(
+                failed_deployment_ids=("new1",),
+                started_externally=True,
+                ignores_alarms_and_freeze=True,
+            ),
+            {"n2": DOWN},
+            "",
+        ),
         (OLD, three("good0 good0 good0", **RESTORING), {"n1": DOWN}, "`quorumshift replace s1`"),
         (
             "new1 | new1 | new1",
-            three(status=Status.SUCCEEDED),
+            three(status=RecordStatus.SUCCEEDED),
             {"state": {"watch": LATE}},
             "`quorumshift rollback`",
         ),
@@ -190,14 +204,17 @@ def test_no_data_that_end_with_their_tasks_are_given_up_on_our_advice():
 
 
 def test_a_lost_quorum_gets_the_guards_advice():
-    lost, other = Gap(QUORUM_LOST, "", "recover"), Gap("no-slots", "", "remove it")
+    lost, other = (
+        ProtectionGap(QUORUM_LOST, "", "recover"),
+        ProtectionGap("no-slots", "", "remove it"),
+    )
     assert (with_advice(lost, "wait").fix, with_advice(other, "wait")) == ("wait", other)
     assert "check the node logs" in with_advice(lost, "").fix
     (gap,) = gaps_of(observation(OLD, desired=1, **SAID, **LOCAL), STATIC)
     assert "`quorumshift replace s1`" in gap.fix
     held = three(**HELD, ended_by=EndedBy.CHECK)
     (gap,) = gaps_of(observation(ONE, held, desired=1, **SAID, **LOCAL), STATIC)
-    assert gap.fix == held.ways_out()
+    assert gap.fix == held.explain_hold_options()
     gone = replace(observation(OLD, desired=1, **SAID, **LOCAL), missing=("s3",))
     assert "check the node logs" in [*gaps_of(gone, STATIC)][-1].fix
 
@@ -214,7 +231,7 @@ def test_a_cluster_without_tasks_is_told_of_the_key(desired):
 
 def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
     def outside(text=OLD, known=(), *, managed=True, address="far", on_ec2=False, **fields):
-        membership = fields.pop("membership", Membership.CONFIRMED)
+        membership = fields.pop("membership", MemberListSource.CONFIRMED)
         seen = observation(text, desired=1, cluster={"membership": membership})
         if on_ec2:
             lose = [
@@ -230,7 +247,7 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
     answers = observation(OLD).facts.observation.nodes[0].report
     assert outside() == outside(managed=False) == outside(known=("9",), report=answers) == ("far",)
     assert outside("good0 | good0 | good0 good0:failed", on_ec2=True) == ()
-    for membership in (Membership.LOCAL, Membership.DECLARED):
+    for membership in (MemberListSource.LOCAL, MemberListSource.DECLARED):
         assert outside(membership=membership) == ()
     assert outside(known=("9",)) == outside(stopping=True) == outside("good0 good0 good0") == ()
     assert outside("good0 | good0 | good0 good0:failed", address="n3") == ()
@@ -249,11 +266,11 @@ def test_a_voter_that_never_was_a_task_of_ours_is_named_and_stays():
 def test_a_lasting_trouble_is_repeated_at_growing_intervals():
     told, hours = (), []
     for now in range(0, 72 * 3600, 600):
-        due = reminders.due(told := reminders.lasting(told, ["down"]), ["down"], now)
-        told, hours = reminders.after_telling(told, due, now), hours + [now / 3600] * len(due)
+        due = reminders.due(told := reminders.drop_resolved(told, ["down"]), ["down"], now)
+        told, hours = reminders.record_sent(told, due, now), hours + [now / 3600] * len(due)
     assert hours == [0, 1, 5, 21, 45, 69]
     assert reminders.due(told, ["down", "other"], now) == ["other"]
-    assert reminders.lasting(told, []) == ()
+    assert reminders.drop_resolved(told, []) == ()
     assert reminders.interval(0) == 3600
 
 
@@ -317,6 +334,6 @@ def test_a_node_is_named_by_its_service_only_if_that_is_its_own():
 
 
 def test_the_network_is_not_suspected_if_every_node_answers():
-    unready = says(complaint="it is not ready")
+    unready = says(unhealthy_reason="it is not ready")
     said = advice(OLD, n1=unready, n2=unready, **DECLARED)
     assert said.startswith("check the logs for s1 and s2")

@@ -4,14 +4,14 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from quorumshift.domain.messages.headlines import Event
-from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.gaps import ProtectionGap
 from quorumshift.guard.decisions.duties import all_clear, reports
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Rewrite
-from quorumshift.guard.model.alerts import KINDS, Severity, Trouble, after_report
+from quorumshift.guard.model.alerts import KINDS, OpenAlert, Severity, after_report
 from quorumshift.guard.model.journals import Journal, Reported
-from quorumshift.guard.model.notifications import HealthChanged, Over
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.notifications import HealthChanged, ResolveAlert
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 from tests.guard.knowledge import (
     HEALTHY,
@@ -49,8 +49,8 @@ def test_whatever_pages_has_an_all_clear():
 
 
 def test_a_trouble_keeps_its_beginning_and_that_it_has_paged():
-    known = (Trouble("held", 1, False), Trouble("unhealthy", 2, True))
-    assert after_report(known, Trouble("unhealthy", 3, False)) == known[::-1]
+    known = (OpenAlert("held", 1, False), OpenAlert("unhealthy", 2, True))
+    assert after_report(known, OpenAlert("unhealthy", 3, False)) == known[::-1]
 
 
 def _due(*nodes):
@@ -76,13 +76,13 @@ def _due(*nodes):
         "a hold is left": (
             "not-guarded",
             HEALTHY,
-            {"notes": {"gaps": (Gap("held-r-1", "", ""),)}},
+            {"notes": {"gaps": (ProtectionGap("held-r-1", "", ""),)}},
             True,
         ),
         "a gap is left": (
             "not-guarded",
             HEALTHY,
-            {"notes": {"gaps": (Gap("lock-failed", "", ""),)}},
+            {"notes": {"gaps": (ProtectionGap("lock-failed", "", ""),)}},
             False,
         ),
         "a gap is not confirmed": ("not-guarded", replace(HEALTHY, outsiders=("far",)), {}, False),
@@ -95,9 +95,9 @@ def _due(*nodes):
     },
 )
 def test_a_trouble_is_over_only_when_that_is_seen(event, observation, changes, is_over):
-    known = reconciling(observation, troubles=(Trouble(event, 500, True),), **changes)
+    known = reconciling(observation, troubles=(OpenAlert(event, 500, True),), **changes)
     actions = all_clear.report_ends(known).actions
-    assert [action.kind.event for action in actions if isinstance(action, Over)] == [
+    assert [action.kind.event for action in actions if isinstance(action, ResolveAlert)] == [
         event
     ] * is_over
 
@@ -106,8 +106,10 @@ def test_the_repair_loop_ends_the_outage_that_it_has_seen():
     assert all_clear.report_end_of_outage(reconciling()) is None
     known = reconciling(memory={"down_since": 400})
     assert all_clear.report_end_of_outage(changed(known, observation=OUTAGE)) is None
-    plan = all_clear.report_end_of_outage(changed(known, troubles=(Trouble("outage", 500, True),)))
-    assert plan.actions == [Rewrite(Journal.OUTAGES, ()), Over(alerts.OUTAGE, 500)]
+    plan = all_clear.report_end_of_outage(
+        changed(known, troubles=(OpenAlert("outage", 500, True),))
+    )
+    assert plan.actions == [Rewrite(Journal.OUTAGES, ()), ResolveAlert(alerts.OUTAGE, 500)]
 
 
 @rows(
@@ -125,7 +127,7 @@ def test_a_sick_node_can_wait_while_another_may_fail(observation, can_wait):
 
 
 CANARY_DOWN = observed(ONE_NEW, RUNNING, n2=DOWN)
-ROLLING_BACK = replace(RUNNING, status=Status.ROLLING_BACK)
+ROLLING_BACK = replace(RUNNING, status=RecordStatus.ROLLING_BACK)
 RESTARTING = "good0 | good0 | new1:failed good2 > good2"
 SHARED = "good0 good0 new1 > new1"
 

@@ -4,17 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions import baking
 from quorumshift.guard.decisions.verdict import new_nodes
-from quorumshift.guard.model.memory import Bake, Memory, Trouble
-from quorumshift.guard.model.observation import Limits
+from quorumshift.guard.model.observation import GuardSettings
+from quorumshift.guard.model.poll_state import Bake, PollHistory, UnhealthyPeriod
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import DOWN, UNLOCKED, observation, says
 from tests.guard.situations import record, version
 
-STATIC = Limits(managed=False, node_seconds=900, bake_seconds=300, roll_back_others=None)
+STATIC = GuardSettings(managed=False, node_seconds=900, bake_seconds=300, roll_back_others=None)
 MANAGED = replace(STATIC, managed=True)
 MIXED, NEW = "good0 good0 new1 > new1", "s0/new1/2"
 PROVES = version("new1").key_of_images
@@ -26,7 +26,7 @@ def proving(seen, known, memory):
 
 
 def unproven(text, known, **memory):
-    found = proving(observation(text, known), known, Memory(0.0, known.targets, **memory))
+    found = proving(observation(text, known), known, PollHistory(0.0, known.targets, **memory))
     return [one.address for one in found]
 
 
@@ -64,14 +64,14 @@ def test_a_task_that_has_pulled_another_image_than_its_successor_bakes_as_that()
     first, *others = service.tasks
     moved = replace(first, version=replace(version("moved1"), deployment="good1"))
     seen = replace(seen, services=(replace(service, tasks=(moved, *others)),))
-    memory = Memory(0.0, known.targets, bake=Bake(others[0].arn, 0.0, done=True))
+    memory = PollHistory(0.0, known.targets, bake=Bake(others[0].arn, 0.0, done=True))
     assert [one.address for one in proving(seen, known, memory)] == ["n0"]
 
 
 def baked(bake=None, text=MIXED, troubles=None, old_missed_at=None, **keys):
     known = record("new1 newer1", "good0 good0")
-    seen, memory = observation(text, known, **keys), Memory(0.0, known.targets, bake=bake)
-    memory = replace(memory, troubles=troubles or {}, old_missed_at=old_missed_at)
+    seen, memory = observation(text, known, **keys), PollHistory(0.0, known.targets, bake=bake)
+    memory = replace(memory, unhealthy_periods=troubles or {}, old_missed_at=old_missed_at)
     return baking.baked(seen, known, memory, proving(seen, known, memory), 300)
 
 
@@ -123,15 +123,15 @@ def test_a_node_with_other_images_bakes_next():
 def test_it_begins_again_after_a_lost_leadership_or_an_unhealthy_time(
     term, observations, keys, again
 ):
-    troubles = {NEW: Trouble(1.0, observations)}
+    troubles = {NEW: UnhealthyPeriod(1.0, observations)}
     memory, _ = baked(Bake(NEW, 900.0, term, setbacks=1), troubles=troubles, **keys)
     expected = (1000.0, 2, {}) if again else (900.0, 1, troubles)
-    assert (memory.bake.since, memory.bake.setbacks, memory.troubles) == expected
+    assert (memory.bake.since, memory.bake.setbacks, memory.unhealthy_periods) == expected
 
 
 @pytest.mark.parametrize(("term", "seconds", "setbacks"), [(None, 9, 0), (None, 10, 1), (6, 9, 1)])
 def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, seconds, setbacks):
-    troubles = {NEW: Trouble(seconds, 1)}
+    troubles = {NEW: UnhealthyPeriod(seconds, 1)}
     memory, _ = baked(Bake(NEW, 900.0, term), troubles=troubles, old_missed_at=950.0)
     assert (memory.bake.since, memory.bake.setbacks) == (1000.0, setbacks)
 
@@ -152,7 +152,7 @@ def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, s
 )
 def test_the_successor_of_a_failed_task_stays_healthy_for_a_bake(tasks, voted, keys, holds):
     seen = observation(f"good0 good0 {tasks} > new1", **keys)
-    memory = Memory(0.0, voted={"s0/new1/3": voted} if voted else {})
+    memory = PollHistory(0.0, voted={"s0/new1/3": voted} if voted else {})
     assert bool(baking.after_failure(seen, record(), memory, 300)) is holds
 
 
@@ -160,7 +160,7 @@ def test_the_successor_of_a_failed_task_stays_healthy_for_a_bake(tasks, voted, k
 def test_a_task_that_a_failed_change_has_left_in_another_service_bakes(since, holds):
     known = record(good="good0 good0", unproven_since=since)
     seen = observation("good0 > new1 | good0@900")
-    assert bool(baking.after_failure(seen, known, Memory(0.0), 300)) is holds
+    assert bool(baking.after_failure(seen, known, PollHistory(0.0), 300)) is holds
 
 
 LEFT = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
@@ -177,14 +177,14 @@ LEFT = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
     ],
 )
 def test_a_suspect_that_hangs_is_noted_until_it_answers(text, known, keys, hung):
-    memory, seen = Memory(0.0, hung=known), observation(text, **keys)
+    memory, seen = PollHistory(0.0, hung=known), observation(text, **keys)
     assert baking.remember_hangs(memory, seen, record("fix3"), STATIC).hung == hung
 
 
 @pytest.mark.parametrize(("limits", "hung"), [(MANAGED, ()), (STATIC, ("s0/new1/1",))])
 def test_a_removed_member_is_silent_without_hanging(limits, hung):
     seen = observation(LEFT, n1=DOWN | {"role": RaftRole.NON_MEMBER})
-    assert baking.remember_hangs(Memory(0.0), seen, record("fix3"), limits).hung == hung
+    assert baking.remember_hangs(PollHistory(0.0), seen, record("fix3"), limits).hung == hung
 
 
 @pytest.mark.parametrize(
@@ -201,7 +201,7 @@ def test_a_removed_member_is_silent_without_hanging(limits, hung):
 )
 def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, condemned, places):
     seen = observation(LEFT.replace("new1:failed", last))
-    found = baking.failing(seen, record("fix3"), Memory(0.0, hung=hung), condemned=condemned)
+    found = baking.failing(seen, record("fix3"), PollHistory(0.0, hung=hung), condemned=condemned)
     assert found == {f"s0/new1/{place}" for place in places}
 
 
@@ -213,9 +213,12 @@ def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, c
         ({"n2": DOWN}, True, 940.0, True),
         ({"n2": DOWN | {"task": None}}, False, 0.0, False),
         ({"n2": says(leader=None)}, False, 0.0, True),
-        ({"n2": says(complaint="lags")}, False, 0.0, False),
+        ({"n2": says(unhealthy_reason="lags")}, False, 0.0, False),
         (
-            {"n2": says(complaint="no"), "cluster": {"membership": Membership.DECLARED}},
+            {
+                "n2": says(unhealthy_reason="no"),
+                "cluster": {"membership": MemberListSource.DECLARED},
+            },
             False,
             0.0,
             True,
@@ -223,5 +226,5 @@ def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, c
     ],
 )
 def test_a_node_that_takes_no_part_is_broken(keys, has_voted, since, is_broken):
-    memory = Memory(0.0, steady_since=since, voted={NEW: 1.0} if has_voted else {})
+    memory = PollHistory(0.0, steady_since=since, voted={NEW: 1.0} if has_voted else {})
     assert baking.broken(observation(MIXED, **keys), memory) == ({NEW} if is_broken else set())

@@ -5,17 +5,17 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.marks import StopRequest
+from quorumshift.domain.deployment.metadata import StopRequest
 from quorumshift.domain.deployment.poll import assess_deployment
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.rules import Phase, Rule
+from quorumshift.domain.serialization import to_json
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.carried import last_cache
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.memory import Poll
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState
 from tests.guard.situations import record, services
 
 EMPTY = Cache(record(), Identity())
@@ -45,23 +45,25 @@ def test_a_listing_that_took_from_the_cache_does_not_renew_it(text, now, changed
 
 
 def test_without_the_table_it_goes_by_its_own_record():
-    assert EMPTY.over(None) == EMPTY.over(State(serial=3)) == State.of(record())
+    assert EMPTY.over(None) == EMPTY.over(GuardState(serial=3)) == GuardState.of(record())
 
 
 @pytest.mark.parametrize(
     ("ours", "stored", "unsaved", "wins"),
     [
-        (Status.RUNNING, record(), True, True),
-        (Status.RUNNING, record(), False, False),
-        (Status.RUNNING, record(id="r-2"), True, False),
-        (Status.RUNNING, record(status=Status.HELD), True, False),
-        (Status.ROLLED_BACK, record(status=Status.ROLLING_BACK), True, True),
+        (RecordStatus.RUNNING, record(), True, True),
+        (RecordStatus.RUNNING, record(), False, False),
+        (RecordStatus.RUNNING, record(id="r-2"), True, False),
+        (RecordStatus.RUNNING, record(status=RecordStatus.HELD), True, False),
+        (RecordStatus.ROLLED_BACK, record(status=RecordStatus.ROLLING_BACK), True, True),
     ],
 )
 def test_what_the_table_lacks_is_added_unless_somebody_has_ended_it(ours, stored, unsaved, wins):
     cache = Cache(record(status=ours, message="ours"), Identity())
     cache = replace(cache, unsaved=True) if unsaved else cache
-    assert cache.over(State(stored, serial=3)) == State(cache.record if wins else stored, serial=3)
+    assert cache.over(GuardState(stored, serial=3)) == GuardState(
+        cache.record if wins else stored, serial=3
+    )
 
 
 def test_the_newest_cache_of_an_execution_is_that_of_its_last_state():
@@ -77,25 +79,33 @@ def test_the_newest_cache_of_an_execution_is_that_of_its_last_state():
 
 
 def test_a_first_poll_has_waited_for_nothing():
-    first = Poll.first("r-1", 5.0, 60, Phase.BAKING)
+    first = PollState.first("r-1", 5.0, 60, Phase.BAKING)
     assert (first.at, first.waited, first.deadline, first.phase) == (5.0, 0, 60, Phase.BAKING)
     assert (first.memory.began, first.memory.steady_since, first.memory.progress_at) == (5, 5, 5)
     assert (first.waits_for, first.health) == ("", "")
-    assert Poll.without_execution(5.0) == Poll.first("", 5.0, 0, Phase.ENDED)
+    assert PollState.without_execution(5.0) == PollState.first("", 5.0, 0, Phase.ENDED)
 
 
 @pytest.mark.parametrize(
     ("known", "asked", "error"),
     [
-        (record(status=Status.SUPERSEDED, message="r-2"), False, "ReplacedByAnother: a later"),
-        (record(status=Status.ROLLING_BACK, ended_by=EndedBy.ENGINE), True, "StoppedByRequest"),
-        (record(status=Status.ROLLING_BACK, ended_by=EndedBy.ENGINE), False, "RolloutFailed"),
-        (record(status=Status.ROLLING_BACK, ended_by=EndedBy.ALARM), True, "AlarmRang"),
+        (
+            record(status=RecordStatus.SUPERSEDED, message="r-2"),
+            False,
+            "ReplacedByAnother: a later",
+        ),
+        (
+            record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ENGINE),
+            True,
+            "StoppedByRequest",
+        ),
+        (record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ENGINE), False, "RolloutFailed"),
+        (record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ALARM), True, "AlarmRang"),
     ],
 )
 def test_why_it_has_ended(known, asked, error):
     checks = (StopRequest("kim", "").record,) * asked
-    poll = replace(Poll.without_execution(5.0), deployment=known.deployment(), checks=checks)
+    poll = replace(PollState.without_execution(5.0), deployment=known.deployment(), checks=checks)
     found = assess_deployment(poll, Policy())
     assert f"{found.error}: {found.cause}".startswith(error)
     assert found.advice.endswith(".")
@@ -105,12 +115,12 @@ def test_why_it_has_ended(known, asked, error):
 def test_what_the_operator_has_asked_for_is_kept_beside_what_the_table_lacks():
     asked = {"paused": "Kim", "skips": (Rule.BAKING,)}
     cache = Cache(record(message="ours"), Identity(), unsaved=True)
-    assert cache.over(State(record(**asked))).record == record(message="ours", **asked)
+    assert cache.over(GuardState(record(**asked))).record == record(message="ours", **asked)
 
 
 def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
     cache = Cache(record(paused="Kim"), Identity(), unsaved=True)
-    assert cache.over(State(record())).record.paused == ""
+    assert cache.over(GuardState(record())).record.paused == ""
     assert cache.over(None).record.paused == "Kim"
 
 
@@ -119,4 +129,4 @@ def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
 )
 def test_an_unsaved_record_does_not_wait_again_for_a_skipped_snapshot(stored, is_old, lacks):
     cache = Cache(record(lacks_snapshot="ours", snapshot_is_old=is_old), Identity(), unsaved=True)
-    assert cache.over(State(record(lacks_snapshot=stored))).record.lacks_snapshot == lacks
+    assert cache.over(GuardState(record(lacks_snapshot=stored))).record.lacks_snapshot == lacks

@@ -3,25 +3,27 @@
 import json
 from dataclasses import replace
 
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.guard.decisions import verdict
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.carried import last_cache, pack, pack_poll
-from quorumshift.guard.model.memory import Poll
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.payload_compaction import last_cache, pack, pack_poll
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import RecordStatus
 from tests.guard.knowledge import IDENTITY, RUNNING, polling, rows
 from tests.guard.situations import each, record, version
 
 
 def cache_of(count):
     withdrawn = each(version, "new1 " * count)
-    large = record("new1 " * count, "good0 " * count, tried="new1 " * count, withdrawn=withdrawn)
+    large = record(
+        "new1 " * count, "good0 " * count, target_versions="new1 " * count, withdrawn=withdrawn
+    )
     return Cache(large, IDENTITY)
 
 
 def test_each_state_stores_only_the_large_parts_that_it_has_changed():
     first = cache_of(2)
-    later = replace(first, record=replace(first.record, tried={}))
+    later = replace(first, record=replace(first.record, target_versions={}))
     data = {"deployment": pack(first, {}, "deployment")}
     for _ in range(2):  # a poll replaces its own result
         data["observation"] = pack(later, data, "observation")
@@ -54,7 +56,7 @@ def test_the_empty_image_list_that_release_0_5_stored_is_ignored():
 def test_an_older_command_finds_a_whole_record_or_a_finished_one():
     first = cache_of(2)
     data = {"deployment": pack(first, {}, "deployment")}
-    finished = replace(first, record=replace(first.record, status=Status.SUCCEEDED))
+    finished = replace(first, record=replace(first.record, status=RecordStatus.SUCCEEDED))
     assert from_json(Cache, data["deployment"]["cache"]) == first
     assert "cache" not in pack(first, data, "observation")
     assert from_json(Cache, pack(finished, data, "observation")["cache"]).record.is_finished
@@ -73,8 +75,8 @@ def test_only_the_last_poll_drops_what_a_next_one_would_need():
         "inherited": ("a",),
     }
     poll = polling(memory=memory, cache={"tasks": {"s0": ("a",)}, "counts": {"s0": "1"}}).poll
-    assert from_json(Poll, pack_poll(poll, {}, "observation")) == poll
+    assert from_json(PollState, pack_poll(poll, {}, "observation")) == poll
     fault = verdict.fault("VoterCrashed", "it crashed")
-    last = from_json(Poll, pack_poll(replace(poll, meaning=fault), {}, "observation"))
-    assert last == polling(poll={"meaning": fault}, memory={"inherited": ()}).poll
+    last = from_json(PollState, pack_poll(replace(poll, assessment=fault), {}, "observation"))
+    assert last == polling(poll={"assessment": fault}, memory={"inherited": ()}).poll
     assert pack_poll(replace(last, cache=None), {}, "observation")["cache"] is None

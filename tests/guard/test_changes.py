@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.change import comparison, history
 from quorumshift.guard.decisions.change.continuation import record_to_continue
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import Completed, Observed
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 from tests.guard.situations import (
     each,
@@ -28,8 +28,10 @@ NEXT, AGAIN = "new1 | good0 > new2", "good1 | good0 > good2"
 
 
 def after_first(to="new1", good=GOOD, watch=WATCH, **fields):
-    usual = {"status": Status.SUCCEEDED, "foreign": True, "baked": ("proof",)}
-    last = record(to, good, tried=to, edits=("image",) if to == "new1" else (), **usual | fields)
+    usual = {"status": RecordStatus.SUCCEEDED, "started_externally": True, "baked": ("proof",)}
+    last = record(
+        to, good, target_versions=to, edits=("image",) if to == "new1" else (), **usual | fields
+    )
     return state(f"{to} {good.split()[1]}", good, record=last, watch=watch)
 
 
@@ -42,8 +44,8 @@ PARTS = {
     "no watch": (after_first(watch=None), NEXT, False),
     "too late": (after_first(watch=Watch("r-1", 1000.0)), NEXT, False),
     "another's watch": (after_first(id="r-2"), NEXT, False),
-    "rolled back": (after_first(status=Status.ROLLED_BACK), NEXT, False),
-    "restored": (after_first(ungated=True), NEXT, False),
+    "rolled back": (after_first(status=RecordStatus.ROLLED_BACK), NEXT, False),
+    "restored": (after_first(ignores_alarms_and_freeze=True), NEXT, False),
     "no service": (after_first("good1"), "good1 | good0", False),
     "the same service": (after_first(), "new1 > new3 | good0 > new2", False),
     "another image": (after_first(), "new1 | good0 > fix2", False),
@@ -62,20 +64,24 @@ def test_the_same_edit_of_another_service_continues_a_change(known, text, contin
     [(True, True, True), (True, False, False), (False, True, False)],
 )
 def test_of_our_own_deployments_only_maintenance_is_continued(was_due, is_due, continues):
-    due = {"task": Due.RETIRING}
-    known = after_first("good1", foreign=False, due=due if was_due else {})
+    due = {"task": ReplacementReason.RETIRING}
+    known = after_first("good1", started_externally=False, due=due if was_due else {})
     event = requested("good", restart="s1", event={"due": due if is_due else {}})
     assert bool(begun(event, "good1 | good0", known).inherited) is continues
     assert not begun(followed("good"), AGAIN, known).inherited
 
 
 def test_a_change_has_one_way_back():
-    known = after_first(converted="s0", excused=("4xx",), skips=(Rule.BAKING,))
+    known = after_first(converted="s0", ignored_alarms_and_tasks=("4xx",), skips=(Rule.BAKING,))
     joined = advance(known, followed(), situation(NEXT)).state
     found = joined.record
     assert found.versions == joined.good == each(version, GOOD)
     assert (found.targets, [*found.own_targets]) == (each(target, "new1 new2"), ["s1"])
-    assert (found.converted, found.excused, found.skips) == ("s0", ("4xx",), (Rule.BAKING,))
+    assert (found.converted, found.ignored_alarms_and_tasks, found.skips) == (
+        "s0",
+        ("4xx",),
+        (Rule.BAKING,),
+    )
     ended = advance(joined, Completed(found.id, ("more",)), situation("new1 | new2")).state
     assert (joined.earlier, ended.earlier) == ((), known.earlier)
     assert (ended.record.baked, len(ended.watch.voters)) == (("proof", "more"), 2)
@@ -118,7 +124,7 @@ def test_a_finished_service_that_is_updated_again_bakes_again_or_goes_back(first
     known = advance(after_first(f"{first}1"), followed(first), situation(f"{first}1 | {second}"))
     event, at = Observed(known.state.record.id), situation(f"{first}1 > {to} | {second}")
     found = advance(known.state, event, at).state.record
-    assert found.status is (Status.RUNNING if goes_on else Status.ROLLING_BACK)
+    assert found.status is (RecordStatus.RUNNING if goes_on else RecordStatus.ROLLING_BACK)
     assert (found.targets["s0"].id == to) == goes_on
     assert (not found.baked) == goes_on
 
@@ -130,8 +136,8 @@ def test_a_finished_service_that_is_updated_again_bakes_again_or_goes_back(first
         ("good1 | good0", {}, ["s1"]),
         ("new1 | newpin0", {}, []),
         ("tuned1 | tuned0", {}, []),
-        ("new1 | good0", {"foreign": False}, []),
-        ("new1 | good0", {"ungated": True}, []),
+        ("new1 | good0", {"started_externally": False}, []),
+        ("new1 | good0", {"ignores_alarms_and_freeze": True}, []),
     ],
 )
 def test_the_services_that_a_tool_has_not_reached_are_named(text, fields, names):

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.metadata import DeploymentMetadata
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.change import history, rejections
 from quorumshift.guard.decisions.change.comparison import Change
 from quorumshift.guard.decisions.change.continuation import continue_change
 from quorumshift.guard.decisions.change.transitions import advance
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Rejected, Watch
 from tests.guard.situations import (
     each,
@@ -30,17 +30,17 @@ OF_THE_LAST_EXECUTION = {
     "id": "r-0",
     "after": "r-00",
     "began": 1.0,
-    "mark": Mark("0", 9),
+    "metadata": DeploymentMetadata("0", 9),
     "before": {"s0": "arn/app:5"},
     "restarts": "s0",
-    "due": {"task": Due.DRAINING},
-    "ungated": True,
+    "due": {"task": ReplacementReason.DRAINING},
+    "ignores_alarms_and_freeze": True,
     "ignores_freeze": True,
     "irreversible": True,
-    "unfit": "it surges",
+    "unguardable_reason": "it surges",
     "lacks_snapshot": "no leader",
     "snapshot_is_old": True,
-    "status": Status.HELD,
+    "status": RecordStatus.HELD,
     "ended_by": EndedBy.CHECK,
     "message": "it crashed",
     "held_at": ("new1",),
@@ -60,16 +60,18 @@ OF_THE_CHANGE = {
     "converted": "s0",
     "old_version_was_down": True,
     "unproven_since": 50.0,
-    "tried": "new1",
+    "target_versions": "new1",
 }
 
 
 def test_only_what_describes_the_change_carries_over():
     last = record(good="older0", **OF_THE_LAST_EXECUTION, **OF_THE_CHANGE)
     continued = continue_change(
-        last, record(foreign=True), state(), services(MIXED), automatic=True
+        last, record(started_externally=True), state(), services(MIXED), automatic=True
     )
-    assert continued == record(foreign=True, unproven=("new1",), **OF_THE_CHANGE)
+    assert continued == record(
+        started_externally=True, leftover_deployment_ids=("new1",), **OF_THE_CHANGE
+    )
 
 
 @pytest.mark.parametrize(
@@ -81,12 +83,12 @@ def test_only_what_describes_the_change_carries_over():
     ],
 )
 def test_a_pause_ends_with_the_operator_or_another_version(event, text, paused):
-    assert begun(event, text, held(bad=(), paused="kim")).paused == paused
+    assert begun(event, text, held(failed_deployment_ids=(), paused="kim")).paused == paused
 
 
 def test_the_next_service_keeps_the_pause_but_not_the_blame_for_earlier_failures():
     continued = begun(followed(), "new1 new1:failed | good0 > new2", after_first(paused="kim"))
-    assert (continued.paused, continued.excused) == ("kim", ("s0/new1/1",))
+    assert (continued.paused, continued.ignored_alarms_and_tasks) == ("kim", ("s0/new1/1",))
 
 
 @pytest.mark.parametrize("watch", [WATCH, FAILED])
@@ -98,9 +100,11 @@ def test_another_value_inherits_neither_a_skipped_bake_nor_a_failure(watch):
     assert (continued.inherited, continued.skips, continued.failed_in) == (("new1",), (), ())
 
 
-@pytest.mark.parametrize(("why", "baked"), [(Due.DRAINING, ("proof",)), (Due.RETIRING, ())])
+@pytest.mark.parametrize(
+    ("why", "baked"), [(ReplacementReason.DRAINING, ("proof",)), (ReplacementReason.RETIRING, ())]
+)
 def test_each_service_of_a_retirement_bakes(why, baked):
-    known = after_first("good1", foreign=False, due={"task": why})
+    known = after_first("good1", started_externally=False, due={"task": why})
     event = requested("good", restart="s1", skip_bake=True, event={"due": {"task": why}})
     continued = begun(event, "good1 | good0", known)
     assert (continued.baked, continued.skips) == (baked, (Rule.BAKING,))
@@ -113,19 +117,35 @@ def test_the_guards_own_deployment_does_not_continue_a_tools_change():
 @pytest.mark.parametrize(("back", "rolls_back"), [("good2", True), ("", False)])
 def test_a_recorded_rollback_is_recognised_without_any_failed_task(back, rolls_back):
     assert (
-        begun(followed("good"), "good0 > good2", held(bad=(), back=back)).rolls_back is rolls_back
+        begun(
+            followed("good"),
+            "good0 > good2",
+            held(failed_deployment_ids=(), rollback_deployments=back),
+        ).rolls_back
+        is rolls_back
     )
 
 
 def test_a_resumed_rollback_remains_one():
-    known = held("good2", bad=(), tried="", foreign=True, ungated=True, overdue=True)
+    known = held(
+        "good2",
+        failed_deployment_ids=(),
+        target_versions="",
+        started_externally=True,
+        ignores_alarms_and_freeze=True,
+        overdue=True,
+    )
     assert begun(followed("good", automatic=False), "good0 > good2", known).rolls_back
 
 
 @pytest.mark.parametrize(("first", "targets"), [("fix2", "fix2"), ("good2", "good2 good1")])
 def test_a_fix_does_not_take_on_restarts_that_failed_in_an_outage(first, targets):
     last = record(
-        "- good1", GOOD, tried="- good1", status=Status.SUPERSEDED, old_version_was_down=True
+        "- good1",
+        GOOD,
+        target_versions="- good1",
+        status=RecordStatus.SUPERSEDED,
+        old_version_was_down=True,
     )
     text = f"good0 > {first} | good0 > good1"
     assert begun(followed(first), text, state(GOOD, record=last)).targets == each(target, targets)
@@ -133,17 +153,19 @@ def test_a_fix_does_not_take_on_restarts_that_failed_in_an_outage(first, targets
 
 @pytest.mark.parametrize(("bad", "targets"), [((), "good2 good2"), (("new1",), "- good2")])
 def test_a_deployment_that_ecs_completed_unseen_is_still_followed(bad, targets):
-    known = state(GOOD, record=record("new1", GOOD, status=Status.SUPERSEDED, bad=bad))
+    known = state(
+        GOOD, record=record("new1", GOOD, status=RecordStatus.SUPERSEDED, failed_deployment_ids=bad)
+    )
     assert begun(followed("good"), "good2 | good0 > good2", known).targets == each(target, targets)
 
 
 @pytest.mark.parametrize(
     ("status", "watch", "since"),
     [
-        (Status.ROLLED_BACK, Watch("r-1", 2501.0), 100.0),
-        (Status.ROLLED_BACK, Watch("r-1", 2500.0), None),
-        (Status.ROLLED_BACK, Watch("r-0", 2501.0), None),
-        (Status.SUCCEEDED, Watch("r-1", 2501.0), None),
+        (RecordStatus.ROLLED_BACK, Watch("r-1", 2501.0), 100.0),
+        (RecordStatus.ROLLED_BACK, Watch("r-1", 2500.0), None),
+        (RecordStatus.ROLLED_BACK, Watch("r-0", 2501.0), None),
+        (RecordStatus.SUCCEEDED, Watch("r-1", 2501.0), None),
     ],
 )
 def test_the_tasks_of_a_rollback_are_in_doubt_for_one_bake(status, watch, since):
@@ -159,7 +181,7 @@ def test_reopening_a_fix_remembers_that_the_old_version_had_failed(first, has_fa
 
 def test_the_request_can_ignore_firing_alarms():
     event = requested(ignore_firing_alarms=True, event={"firing": ("5xx",)})
-    assert begun(event).excused == ("5xx",)
+    assert begun(event).ignored_alarms_and_tasks == ("5xx",)
 
 
 @pytest.mark.parametrize(("stored", "repeats"), [(("8g",), True), (("8gg",), False), ((), True)])
@@ -175,7 +197,8 @@ def test_a_more_recent_failure_replaces_the_one_that_carries_over():
 
 
 @pytest.mark.parametrize(
-    ("status", "repeats"), [(Status.HELD, 0), (Status.ROLLING_BACK, 0), (Status.SUPERSEDED, 2)]
+    ("status", "repeats"),
+    [(RecordStatus.HELD, 0), (RecordStatus.ROLLING_BACK, 0), (RecordStatus.SUPERSEDED, 2)],
 )
 def test_what_a_hold_or_a_rollback_left_behind_is_no_new_attempt(status, repeats):
     known = state(rejected=Rejected(each(version, "new1"), "r-0", tries=2))
@@ -184,8 +207,10 @@ def test_what_a_hold_or_a_rollback_left_behind_is_no_new_attempt(status, repeats
 
 
 @pytest.mark.parametrize(
-    ("status", "is_rejected"), [(Status.HELD, True), (Status.SUPERSEDED, False)]
+    ("status", "is_rejected"), [(RecordStatus.HELD, True), (RecordStatus.SUPERSEDED, False)]
 )
 def test_a_superseded_version_is_not_remembered_as_rejected(status, is_rejected):
-    ended = record(status=status, foreign=True, ended_by=EndedBy.CHECK, tried="new1")
+    ended = record(
+        status=status, started_externally=True, ended_by=EndedBy.CHECK, target_versions="new1"
+    )
     assert bool(rejections.remember(None, ended, services(MIXED))) is is_rejected

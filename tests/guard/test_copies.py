@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.rules import Due, DueNode, Rule
+from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
 from quorumshift.guard.decisions.copies import checked, current
-from quorumshift.guard.model.memory import Compared
 from quorumshift.guard.model.moves import Move
+from quorumshift.guard.model.poll_state import Compared
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import DOWN, OUTSIDE, observation
 
@@ -60,7 +60,14 @@ def after(step, result=None, *, due="n1", rule=None, shared=False, undo=False, u
     """The step, or the rule that holds it. ``unproven``: the tasks of a bad version."""
     seen = observation(TEXT, **{"n3": OUTSIDE} | keys)
     kind, _, address = step.partition(" ")
-    nodes = (DueNode(due, Due.OUTDATED, rule), DueNode("n2", Due.OUTDATED, None)) if due else ()
+    nodes = (
+        (
+            DueNode(due, ReplacementReason.OUTDATED, rule),
+            DueNode("n2", ReplacementReason.OUTDATED, None),
+        )
+        if due
+        else ()
+    )
     given = Step(StepKind(kind), address, None, None, "Why.") if step else None
     each = [replace(one, unproven=frozenset(unproven.split())) for one in seen.tasks] * 2
     each[0] = seen.tasks[0]
@@ -91,7 +98,7 @@ def test_a_step_that_gives_up_a_copy_or_spreads_one_waits_for_a_comparison(step)
         ("remove n1", {"n0": {"task": None}}),
         ("remove n1", {"undo": True}),
         ("remove n1", {"shared": True}),
-        ("remove n1", {"cluster": {"membership": Membership.UNKNOWN}}),
+        ("remove n1", {"cluster": {"membership": MemberListSource.UNKNOWN}}),
     ],
 )
 def test_no_other_does(step, keys):

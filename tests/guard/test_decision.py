@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, answered
-from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.metadata import DeploymentMetadata
 from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import Alarm, EndedBy, HookResult, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
@@ -14,12 +14,19 @@ from quorumshift.domain.rules import Phase, Rule
 from quorumshift.guard.decisions import verdict
 from quorumshift.guard.decisions.decision import decide
 from quorumshift.guard.decisions.rules import place_of
-from quorumshift.guard.model.memory import WAIT, Bake, Compared, DoneStep, Poll, Trouble
-from quorumshift.guard.model.observation import Limits
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.observation import GuardSettings
+from quorumshift.guard.model.poll_state import (
+    WAIT,
+    Bake,
+    Compared,
+    DoneStep,
+    PollState,
+    UnhealthyPeriod,
+)
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import MINOR, OneWay
+from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 from tests.guard.observations import DEAD, DOWN, LATER, LEARNS, OUTSIDE, UNLOCKED, observation, says
 from tests.guard.situations import each, record, target, version
 
@@ -28,11 +35,11 @@ ONE, ALL = "good0 > new1 | good0 > new1 | new1", "new1 | new1 | new1"
 BACK, OLD = "good0 | good0 | new1 > good2", "good0 | good0 | good0"
 SWAP = "good0 good0 good0 new1 > new1"
 FIRST = "s2/new1/0"
-STATIC = Limits(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None)
+STATIC = GuardSettings(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None)
 MANAGED, BAKES = replace(STATIC, managed=True), replace(STATIC, bake_seconds=300)
 COMPARES = replace(STATIC, compares=True)
 BAD = verdict.fault("VoterCrashed", "it crashed")
-RESTORING = {"foreign": True, "ungated": True}
+RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 
 
 def three(targets="new1 new1 new1", **fields):
@@ -40,7 +47,14 @@ def three(targets="new1 new1 new1", **fields):
 
 
 def turned(**fields):
-    return three(**{"status": Status.ROLLING_BACK, "bad": ("new1",), "tried": "new1"} | fields)
+    return three(
+        **{
+            "status": RecordStatus.ROLLING_BACK,
+            "failed_deployment_ids": ("new1",),
+            "target_versions": "new1",
+        }
+        | fields
+    )
 
 
 def decided(text, known=None, limits=STATIC, *, memory=None, poll=None, seen=None, **keys):
@@ -49,8 +63,8 @@ def decided(text, known=None, limits=STATIC, *, memory=None, poll=None, seen=Non
     known = known or (three() if "|" in text else record())
     found = observation(text, known, **{"desired": 1 if "|" in text else 3} | keys)
     found = replace(found, **seen or {})
-    phase = Phase.ROLLING_BACK if known.status is Status.ROLLING_BACK else Phase.REPLACING
-    last = replace(Poll.first("r-1", 900.0, 3600, phase), at=999.0)
+    phase = Phase.ROLLING_BACK if known.status is RecordStatus.ROLLING_BACK else Phase.REPLACING
+    last = replace(PollState.first("r-1", 900.0, 3600, phase), at=999.0)
     new = (task for one in found.tasks for task in one.current if "good0" not in task)
     steady = replace(
         verdict.remember_cluster(last, found),
@@ -69,16 +83,18 @@ def step(decision):
 
 
 def test_a_poll_has_what_the_views_show():
-    found = decided(ONE, poll={"unseen": "AWS was down", "meaning": BAD}, n0=DOWN, leader="n1")
+    found = decided(
+        ONE, poll={"aws_error": "AWS was down", "assessment": BAD}, n0=DOWN, leader="n1"
+    )
     poll = found.poll
-    assert (poll.at, poll.waited, poll.unseen, poll.meaning) == (1000.0, 100, "", WAIT)
+    assert (poll.at, poll.waited, poll.aws_error, poll.assessment) == (1000.0, 100, "", WAIT)
     assert (poll.cluster.at, poll.verdict.evidence.leader) == (1000.0, "n1")
     assert (poll.healthy, poll.health[:6]) == (("s1/good0/0", FIRST), "2 of 3")
     assert (poll.waits_for, [one.address for one in poll.due]) == (
         "The node is unhealthy.",
         ["n0", "n1"],
     )
-    assert (poll.phase, poll.rule, found.rolls_back) == (Phase.REPLACING, None, False)
+    assert (poll.phase, poll.rule, found.starts_rollback) == (Phase.REPLACING, None, False)
 
 
 @pytest.mark.parametrize(
@@ -107,7 +123,7 @@ def test_a_poll_reports_the_rule_that_blocks_the_first_node():
     found = decided(ONE, memory={"left": 9}, n2=DOWN).poll
     assert (found.rule, found.memory.left) == (Rule.ONE_AT_A_TIME, 2)
     found = decided(ONE, n0={"foreign_until": LATER}, n1={"foreign_until": LATER}).poll
-    assert (found.rule, found.meaning) == (Rule.PROTECTED_BY_OTHERS, WAIT)
+    assert (found.rule, found.assessment) == (Rule.PROTECTED_BY_OTHERS, WAIT)
 
 
 # The gates
@@ -154,12 +170,13 @@ def test_a_second_new_node_does_not_take_the_quorum_from_the_old_version_during_
     assert next_step(record()) != "admit n3"
     assert next_step(record(baked=(version("new1").key_of_images,))) == "admit n3"
     assert (
-        next_step(record(), poll={"deployment": Poll.without_execution(0).deployment}) == "admit n3"
+        next_step(record(), poll={"deployment": PollState.without_execution(0).deployment})
+        == "admit n3"
     )
 
 
 def test_a_rollback_from_a_failing_version_waits_for_no_bake():
-    known, limits = record(status=Status.ROLLING_BACK), replace(BAKES, managed=True)
+    known, limits = record(status=RecordStatus.ROLLING_BACK), replace(BAKES, managed=True)
     found = decided("new1 new1 good2 good2 > good2", known, limits, desired=5, n3=OUTSIDE)
     assert step(found) == "admit n3"
 
@@ -168,7 +185,7 @@ def asking(pause):
     return HookResult(f"Pause {pause.name}", True, "", {pause.asks: ""})
 
 
-BOTH = three(mark=Mark("1", 2, approve=(TRAFFIC.name, HANDOVER.name)))
+BOTH = three(metadata=DeploymentMetadata("1", 2, approve=(TRAFFIC.name, HANDOVER.name)))
 APPROVED = (asking(TRAFFIC), answered(TRAFFIC, approved=True, who="kim"))
 
 
@@ -193,8 +210,8 @@ def test_it_asks_before_the_first_node_and_after_it(text, checks, notified, hold
 def test_a_rejection_is_no_approval():
     rejected = (asking(TRAFFIC), answered(TRAFFIC, approved=False, who="kim"))
     found = decided(BEGUN, BOTH, seen={"checks": rejected})
-    assert (found.poll.meaning.error, found.move.step) == ("Rejected", None)
-    final = replace(BOTH, mark=replace(BOTH.mark, irreversible=True))
+    assert (found.poll.assessment.error, found.move.step) == ("Rejected", None)
+    final = replace(BOTH, metadata=replace(BOTH.metadata, irreversible=True))
     found = decided(BEGUN.replace("good0", "fix0"), final, seen={"checks": rejected})
     assert step(found) is Rule.APPROVAL
     assert (place_of(TRAFFIC), place_of(HANDOVER)) == (
@@ -272,7 +289,7 @@ def test_only_an_execution_whose_version_is_not_bad_sends_requests():
         ).move.step
         is None
     )
-    alone = {**released, "deployment": Poll.without_execution(0).deployment}
+    alone = {**released, "deployment": PollState.without_execution(0).deployment}
     assert decided(ONE, limits=limits, poll=alone).move.step is None
 
 
@@ -291,7 +308,7 @@ def test_the_copies_are_compared_first_and_an_odd_one_goes_first():
 def test_a_bad_version_loses_its_new_voter_without_a_comparison():
     limits, memory = replace(MANAGED, compares=True), {"fault": BAD, "fault_at": 941.0}
     found = decided(SWAP, limits=limits, memory=memory, n3=UNLOCKED)
-    assert (step(found), found.poll.rule, found.poll.meaning) == (
+    assert (step(found), found.poll.rule, found.poll.assessment) == (
         "remove n3",
         Rule.BAD_VERSION,
         WAIT,
@@ -309,7 +326,7 @@ def test_a_bad_version_gets_no_vote_also_where_one_is_missing():
     text, memory = "good0 good0 new1 > new1", {"fault": BAD, "fault_at": 999.0}
     assert step(decided(text, limits=MANAGED, n2=OUTSIDE)) == "admit n2"
     assert decided(text, limits=MANAGED, memory=memory, n2=OUTSIDE).move.step is None
-    known = record("good2", status=Status.ROLLING_BACK)
+    known = record("good2", status=RecordStatus.ROLLING_BACK)
     assert (
         step(decided("new1 new1 good2 > good2", known, MANAGED, memory=memory, n2=OUTSIDE))
         == "admit n2"
@@ -333,7 +350,7 @@ def test_a_bad_version_gets_no_vote_also_where_one_is_missing():
 )
 def test_the_verdict_waits_a_minute_at_most_for_the_swap_to_be_undone(since, keys, ends):
     found = decided(SWAP, limits=MANAGED, memory={"fault": BAD, "fault_at": since}, **keys)
-    assert found.poll.meaning == (BAD if ends else WAIT)
+    assert found.poll.assessment == (BAD if ends else WAIT)
 
 
 # What counts against the version
@@ -343,22 +360,25 @@ def test_the_first_fault_stays():
     found = decided(ONE, seen={"alarms": (Alarm("5xx", firing=True),)})
     assert (found.poll.memory.fault.error, found.poll.memory.fault_at) == ("AlarmRang", 1000.0)
     assert (
-        decided(ONE, three(excused=("5xx",)), seen={"alarms": found.poll.alarms}).poll.alarms == ()
+        decided(
+            ONE, three(ignored_alarms_and_tasks=("5xx",)), seen={"alarms": found.poll.alarms}
+        ).poll.alarms
+        == ()
     )
 
 
 def test_it_adds_up_the_time_in_which_a_new_voter_is_unhealthy():
     memory = {"voted": {FIRST: 1.0}, "missed": (FIRST,)}
-    assert decided(ONE, memory=memory, n2=DOWN).poll.memory.troubles[FIRST].seconds == 1
+    assert decided(ONE, memory=memory, n2=DOWN).poll.memory.unhealthy_periods[FIRST].seconds == 1
     later = decided(ONE, memory=memory, poll={"at": 1001.0}, n2=DOWN)
-    assert later.poll.memory.troubles[FIRST].seconds == 0
-    assert decided(ONE, turned(), memory=memory, n2=DOWN).poll.memory.troubles == {}
+    assert later.poll.memory.unhealthy_periods[FIRST].seconds == 0
+    assert decided(ONE, turned(), memory=memory, n2=DOWN).poll.memory.unhealthy_periods == {}
 
 
 def test_it_keeps_the_failed_tasks_of_its_own_deployments():
     text, known = (
         "good0 good0 good0 good0:failed new1:failed new1:failed > new1",
-        record(excused=("s0/new1/5",)),
+        record(ignored_alarms_and_tasks=("s0/new1/5",)),
     )
     found = decided(text, known, poll=FAILED).poll.failures
     assert [one.task for one in found] == ["t", "s0/new1/4"]
@@ -369,7 +389,7 @@ def test_it_keeps_the_failed_tasks_of_its_own_deployments():
 
 def test_a_rollback_counts_only_tasks_of_the_good_version_that_fail_from_now_on():
     text = "good0 good0:failed good0:failed | good0 fix3:failed > fix3 | good0 good1:failed > good1"
-    known = turned(bad=("fix3", "good1"))
+    known = turned(failed_deployment_ids=("fix3", "good1"))
     first = decided(text, known).poll
     assert (first.failures, len(first.memory.failed_before)) == ((), 4)
     later = decided(text, known, memory={"failed_before": ("s0/good0/1",)}).poll
@@ -381,7 +401,7 @@ def test_a_rollback_counts_only_tasks_of_the_good_version_that_fail_from_now_on(
 
 
 def test_what_goes_one_way_is_stored_at_once():
-    limits = replace(STATIC, one_way=OneWay(("etcd",), MINOR, at_first_start=True))
+    limits = replace(STATIC, one_way=IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True))
     assert decided(ONE, limits=limits).state.record.converted == "s2"
 
 
@@ -389,19 +409,19 @@ def test_what_goes_one_way_is_stored_at_once():
 
 
 def ending(found):
-    return found.state.record.status, found.poll.phase, found.poll.meaning.decision
+    return found.state.record.status, found.poll.phase, found.poll.assessment.decision
 
 
-GOES_ON = (Status.RUNNING, Phase.REPLACING, DeploymentDecision.WAIT)
+GOES_ON = (RecordStatus.RUNNING, Phase.REPLACING, DeploymentDecision.WAIT)
 
 
 def test_it_ends_when_every_node_is_new_and_whole():
     found = decided(ALL)
-    assert ending(found) == (Status.SUCCEEDED, Phase.DEPLOYED, DeploymentDecision.SUCCEEDED)
+    assert ending(found) == (RecordStatus.SUCCEEDED, Phase.DEPLOYED, DeploymentDecision.SUCCEEDED)
     assert found.state.good == each(version, "new1 new1 new1")
     assert (found.poll.deployment.progress, len(found.poll.deployment.stages)) == ("succeeded", 3)
-    assert ending(decided(OLD, turned()))[:2] == (Status.ROLLED_BACK, Phase.ROLLED_BACK)
-    assert decided(OLD, turned()).poll.meaning.decision is DeploymentDecision.SUCCEEDED
+    assert ending(decided(OLD, turned()))[:2] == (RecordStatus.ROLLED_BACK, Phase.ROLLED_BACK)
+    assert decided(OLD, turned()).poll.assessment.decision is DeploymentDecision.SUCCEEDED
     assert ending(decided(ALL, n2=DOWN)) == ending(decided(ALL, memory={"checked": ()})) == GOES_ON
 
 
@@ -436,7 +456,12 @@ def test_a_deployment_does_not_end_until_the_copies_of_the_data_agree(memory, ru
     ("known", "seen", "phase", "error"),
     [
         (three(), {"later": "r-2"}, Phase.SUPERSEDED, "ReplacedByAnother"),
-        (three(status=Status.HELD, ended_by=EndedBy.REQUEST), {}, Phase.HELD, "StoppedByRequest"),
+        (
+            three(status=RecordStatus.HELD, ended_by=EndedBy.REQUEST),
+            {},
+            Phase.HELD,
+            "StoppedByRequest",
+        ),
         (turned(ended_by=EndedBy.REQUEST), {}, Phase.ROLLING_BACK, "StoppedByRequest"),
     ],
 )
@@ -444,29 +469,34 @@ def test_somebody_else_may_have_ended_it(known, seen, phase, error):
     last = decided(ONE).poll
     poll = {"phase": Phase.REPLACING, "due": last.due, "rule": Rule.BAKING}
     found = decided(ONE, known, seen=seen, poll=poll)
-    assert (found.poll.phase, found.poll.meaning.error) == (phase, error)
+    assert (found.poll.phase, found.poll.assessment.error) == (phase, error)
     assert (found.poll.due, found.poll.rule, found.move.reason) == ((), None, "")
     assert found.poll.deployment.replaced_by == seen.get("later")
-    assert found.state == State.of(known)
+    assert found.state == GuardState.of(known)
 
 
 def test_a_deployment_is_superseded_when_ecs_gets_another_one():
     found = decided("good0 > fix2 | good0 > new1 | new1")
-    assert ending(found) == (Status.SUPERSEDED, Phase.SUPERSEDED, DeploymentDecision.FAILED)
+    assert ending(found) == (RecordStatus.SUPERSEDED, Phase.SUPERSEDED, DeploymentDecision.FAILED)
 
 
 @pytest.mark.parametrize("text", ["good0 | good0 | good0 > new1", "good0 | good0 | new1"])
 def test_a_rollback_that_ecs_does_not_make_is_held_after_a_minute(text):
     def meaning(since):
-        return decided(text, turned(foreign=True), memory={"progress_at": since}).poll.meaning
+        return decided(
+            text, turned(started_externally=True), memory={"progress_at": since}
+        ).poll.assessment
 
     assert (meaning(941.0), meaning(940.0).cause) == (WAIT, "ECS has not rolled back s2")
 
 
 def test_a_bad_deployment_that_has_no_task_yet_holds_the_next_one_too():
     def meaning(since):
-        text, known = "new1 | new1 | good0 > fix2", three("new1 new1", bad=("fix2",))
-        return decided(text, known, memory={"progress_at": since}).poll.meaning
+        text, known = (
+            "new1 | new1 | good0 > fix2",
+            three("new1 new1", failed_deployment_ids=("fix2",)),
+        )
+        return decided(text, known, memory={"progress_at": since}).poll.assessment
 
     assert (meaning(101.0), meaning(100.0).cause) == (WAIT, "the fix has not been deployed to s2")
 
@@ -481,9 +511,15 @@ TWINS = "good0 > new9 | good0 | good0 new9 > new9"
         (STRAGGLES, turned(), STATIC, {"rolled_back_at": 970.0}, True),
         (STRAGGLES, turned(), STATIC, {"rolled_back_at": 971.0}, False),
         (STRAGGLES, turned(), STATIC, {"began": 971.0}, False),
-        (STRAGGLES, turned(foreign=True), STATIC, {}, False),
-        (STRAGGLES, turned(foreign=True), replace(STATIC, roll_back_others=True), {}, True),
-        (STRAGGLES, turned(foreign=True, ended_by=EndedBy.REQUEST), STATIC, {}, True),
+        (STRAGGLES, turned(started_externally=True), STATIC, {}, False),
+        (
+            STRAGGLES,
+            turned(started_externally=True),
+            replace(STATIC, roll_back_others=True),
+            {},
+            True,
+        ),
+        (STRAGGLES, turned(started_externally=True, ended_by=EndedBy.REQUEST), STATIC, {}, True),
         (TWINS, turned(), STATIC, {"rolled_back_at": 995.0}, True),
         (TWINS, turned(), MANAGED, {"rolled_back_at": 995.0}, False),
     ],
@@ -492,7 +528,7 @@ def test_a_service_that_gets_the_bad_version_late_is_sent_back_too(
     text, known, limits, memory, sends
 ):
     found = decided(text, known, limits, memory=memory)
-    assert found.rolls_back is sends
+    assert found.starts_rollback is sends
     assert not sends or (found.poll.memory.rolled_back_at, found.poll.memory.progress_at) == (
         1000,
         1000,
@@ -500,8 +536,8 @@ def test_a_service_that_gets_the_bad_version_late_is_sent_back_too(
 
 
 def test_our_pinned_revision_gets_its_tags_back_before_any_node_is_replaced():
-    known = three("pin2 new1", foreign=True)
-    state = replace(State.of(known), pins=each(target, "pin1"))
+    known = three("pin2 new1", started_externally=True)
+    state = replace(GuardState.of(known), pins=each(target, "pin1"))
     found = decided("pin1 > pin2 | good0 > new1 | good0", known, seen={"state": state})
     assert (found.unpins, found.move.step) == (("s0",), None)
     assert found.poll.memory.targets == each(target, "- new1")
@@ -513,15 +549,15 @@ def test_an_execution_takes_the_tasks_from_its_cache_only_while_it_waits():
     seen = replace(seen, state=found.state)
     assert found.only_waits(seen)
     others = (
-        replace(found, rolls_back=True),
+        replace(found, starts_rollback=True),
         replace(found, unpins=("s0",)),
         replace(found, check=seen.facts.leader),
         replace(found, ask=TRAFFIC),
         replace(found, move=replace(found.move, compare=True)),
         replace(found, move=decided(ONE).move),
-        replace(found, poll=replace(found.poll, meaning=BAD)),
+        replace(found, poll=replace(found.poll, assessment=BAD)),
         replace(found, poll=replace(found.poll, memory=replace(found.poll.memory, fault=BAD))),
-        replace(found, state=State()),
+        replace(found, state=GuardState()),
     )
     assert not any(one.only_waits(seen) for one in others)
 
@@ -533,7 +569,7 @@ def unlocked(text, known=None, *services, **more):
     known, unlock = known or three(), Unlock(900.0, 2000.0, dict.fromkeys(services or ["s9"], ()))
     tasks = unlock.mark_tasks(observation(text, desired=1).tasks)
     seen = {
-        "state": replace(State.of(known), unlock=unlock),
+        "state": replace(GuardState.of(known), unlock=unlock),
         "tasks": tasks,
         **more.pop("seen", {}),
     }
@@ -549,12 +585,20 @@ def test_while_nodes_are_unlocked_it_releases_only_those():
 
 
 def test_the_new_version_is_not_judged_while_nodes_are_unlocked():
-    memory = {"troubles": {FIRST: Trouble(99.0)}, "elections": (1.0,), "progress_at": 0.0}
+    memory = {
+        "unhealthy_periods": {FIRST: UnhealthyPeriod(99.0)},
+        "elections": (1.0,),
+        "progress_at": 0.0,
+    }
     found = unlocked(ONE, memory=memory, seen={"alarms": (Alarm("5xx", firing=True),)}).poll
-    assert (found.meaning, found.memory.troubles, found.memory.elections) == (WAIT, {}, ())
+    assert (found.assessment, found.memory.unhealthy_periods, found.memory.elections) == (
+        WAIT,
+        {},
+        (),
+    )
     assert found.memory.progress_at == 1000.0
-    assert unlocked(ONE, poll={"deadline": 60}).poll.meaning.error == verdict.OVERDUE
-    assert not unlocked(STRAGGLES, turned()).rolls_back
+    assert unlocked(ONE, poll={"deadline": 60}).poll.assessment.error == verdict.OVERDUE
+    assert not unlocked(STRAGGLES, turned()).starts_rollback
 
 
 def test_an_outage_counts_against_no_nodes_time():
@@ -584,7 +628,10 @@ def test_a_pause_holds_the_next_node_and_not_the_end():
         (Rule.BAKING, {"limits": BAKES, "memory": {"bake": Bake(FIRST, 990.0, 7)}, "leader": "n2"}),
         (Rule.FREEZE, {"seen": {"frozen": "It is Friday"}}),
         (Rule.COPY_ALARM, {"n0": says(damaged=("id-n2",))}),
-        (Rule.NO_ROOM, {"n2": says(no_room="is full"), "memory": {"earlier_alarms": ("full",)}}),
+        (
+            Rule.NO_ROOM,
+            {"n2": says(no_space_reason="is full"), "memory": {"earlier_alarms": ("full",)}},
+        ),
         (Rule.COPIES_UNKNOWN, {"limits": COMPARES, "memory": compared(ONE, Agreement.UNKNOWN)}),
     ],
 )
@@ -601,7 +648,7 @@ def test_skipping_a_rule_does_not_skip_the_rules_after_it():
 
 
 def test_only_the_deployment_skips_it():
-    done = record(status=Status.SUCCEEDED, skips=(Rule.STABILISING,))
+    done = record(status=RecordStatus.SUCCEEDED, skips=(Rule.STABILISING,))
     assert alone("new1 new1 new1", done, since=999.0) is Rule.STABILISING
 
 
@@ -623,7 +670,7 @@ def test_a_rollback_may_skip_its_bake_too():
 
 def alone(text, known=None, since=900.0, missing=(), **keys):
     seen = replace(observation(text, known, **{"desired": 3} | keys), missing=missing)
-    last = Poll.without_execution(900.0)
+    last = PollState.without_execution(900.0)
     memory = replace(verdict.remember_cluster(last, seen), steady_since=since)
     found = decide(seen, replace(last, memory=memory), MANAGED)
     assert (found.state, found.poll.phase, found.poll.deployment) == (
@@ -634,7 +681,7 @@ def alone(text, known=None, since=900.0, missing=(), **keys):
     return step(found)
 
 
-HELD = record(status=Status.HELD, held_at=("new1",), bad=("new1",))
+HELD = record(status=RecordStatus.HELD, held_at=("new1",), failed_deployment_ids=("new1",))
 
 
 def test_without_an_execution_no_node_is_replaced():
@@ -642,7 +689,7 @@ def test_without_an_execution_no_node_is_replaced():
     assert alone(SWAP, HELD, n3=OUTSIDE) is Rule.HELD
     assert alone("good0 good0 good0", missing=("s1",)) is Rule.SERVICE_MISSING
     assert alone("good0 good0 good0", missing=("s1",), n2=DOWN) is Rule.SERVICE_MISSING
-    assert step(decided(BEGUN, seen={"state": State()})) is Rule.NOT_FOLLOWED
+    assert step(decided(BEGUN, seen={"state": GuardState()})) is Rule.NOT_FOLLOWED
     assert alone("good0 good0 good0", since=999.0) is Rule.STABILISING
     assert alone("good0 good0 good0 good0", n3=UNLOCKED) == "remove n3"
 
@@ -650,14 +697,14 @@ def test_without_an_execution_no_node_is_replaced():
 def test_a_bad_version_repairs_the_cluster_only_once_it_is_the_last_one():
     assert alone("good0 good0 new1 > new1", HELD, n2=OUTSIDE) is Rule.HELD
     assert alone("new1 new1 new1", HELD, n2=OUTSIDE) == "admit n2"
-    ended = replace(HELD, status=Status.ROLLED_BACK)
+    ended = replace(HELD, status=RecordStatus.ROLLED_BACK)
     assert alone("good0 good0 new1 > new1", ended, n2=OUTSIDE) == "admit n2"
 
 
 @pytest.mark.parametrize(("listed", "tasks"), [(SWAP, "new1 new1 new1"), ("new1 new1 new1", SWAP)])
 def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
     seen = replace(observation(tasks, desired=3, n3=OUTSIDE), services=observation(listed).services)
-    assert decide(seen, Poll.without_execution(900.0), MANAGED).poll.rule is Rule.NOT_FOLLOWED
+    assert decide(seen, PollState.without_execution(900.0), MANAGED).poll.rule is Rule.NOT_FOLLOWED
 
 
 @pytest.mark.parametrize(
@@ -672,7 +719,7 @@ def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
         ({"inherited": ()}, False),
         ({"n3": {"report": None}}, False),
         ({"n3": LEARNS}, False),
-        ({"n3": LEARNS | says(complaint="lags", applied_index=0)}, False),
+        ({"n3": LEARNS | says(unhealthy_reason="lags", applied_index=0)}, False),
         ({"n3": LEARNS | DOWN}, True),
         ({"n0": UNLOCKED}, False),
     ],
@@ -680,7 +727,14 @@ def test_ecs_may_show_a_deployment_by_its_counts_or_by_its_tasks(listed, tasks):
 def test_a_rollback_ends_a_task_from_before_that_does_not_join(changed, ends):
     keys = {"at": 880.0, "kind": StepKind.ADMIT, "address": "n3", "n3": OUTSIDE} | changed
     last = DoneStep(keys.pop("at"), keys.pop("kind"), keys.pop("address"), "")
-    known = keys.pop("known", record(status=Status.ROLLING_BACK, bad=("new1",), tried="new1"))
+    known = keys.pop(
+        "known",
+        record(
+            status=RecordStatus.ROLLING_BACK,
+            failed_deployment_ids=("new1",),
+            target_versions="new1",
+        ),
+    )
     memory = {"inherited": keys.pop("inherited", ("s0/good0/3",))}
     text, poll = "new1 new1 new1 good0 > good0", {"steps": (last,)}
     found = decided(text, known, MANAGED, memory=memory, poll=poll, **keys)
@@ -705,7 +759,7 @@ def test_a_voter_is_not_given_up_for_one_missed_reply():
     assert step(after(dead, MANAGED, n2=DEAD, n3=OUTSIDE)) == "remove n2"
     unlock = Unlock(0, 2000, {"s1": ()})
     seen = {
-        "state": replace(State.of(three()), unlock=unlock),
+        "state": replace(GuardState.of(three()), unlock=unlock),
         "tasks": unlock.mark_tasks(observation(ONE, desired=1).tasks),
     }
     assert step(after(ONE, seen=seen, n1=DOWN)) == "release n1"
@@ -730,7 +784,7 @@ TWO_NEW = "good0 | new1 | new1"
 
 def test_the_end_waits_while_a_quorum_of_the_nodes_cannot_be_spared():
     poll = decided(TWO_NEW, three("- new1 new1"), n1=NEEDED, n2=NEEDED).poll
-    assert (poll.meaning, poll.rule) == (WAIT, Rule.QUORUM_NEEDS_IT)
+    assert (poll.assessment, poll.rule) == (WAIT, Rule.QUORUM_NEEDS_IT)
     assert poll.waits_for == "n1 has the only copy."
 
 
@@ -743,11 +797,11 @@ def test_the_end_waits_while_a_quorum_of_the_nodes_cannot_be_spared():
         pytest.param(
             ALL,
             three(),
-            {"seen": {"state": replace(State.of(three()), unlock=Unlock(0, 950, {}))}},
+            {"seen": {"state": replace(GuardState.of(three()), unlock=Unlock(0, 950, {}))}},
             id="the operator has released them",
         ),
     ],
 )
 def test_the_end_does_not_wait_for_a_spare_node(text, known, keys):
     poll = decided(text, known, **{"n1": NEEDED, "n2": NEEDED} | keys).poll
-    assert poll.meaning.decision is DeploymentDecision.SUCCEEDED
+    assert poll.assessment.decision is DeploymentDecision.SUCCEEDED

@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Colour, Membership
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.cluster.observation import Colour, MemberListSource
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.rules import Due, DueNode, Gate, Rule
+from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
 from quorumshift.guard.decisions import verdict
 from quorumshift.guard.decisions.advice import if_held, next_step
-from quorumshift.guard.decisions.outage import is_echo
+from quorumshift.guard.decisions.outage import may_be_cluster_wide_unreadiness
 from quorumshift.guard.decisions.verdict import awaits_spare
-from quorumshift.guard.model.memory import Trouble
+from quorumshift.guard.model.poll_state import UnhealthyPeriod
 from quorumshift.guard.model.services import as_nodes, may_run_beside, runs_twice, why_twins
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard import test_decision, test_verdict
@@ -23,7 +23,7 @@ from tests.guard.test_decision import BEGUN, ONE, STATIC, decided, three, turned
 from tests.guard.test_nodes import BAKING, DECLARED, OLD, PINNED, STEADY, SWAP, flags, moved, rule
 from tests.guard.test_outage import DECLARED as CLUSTER
 
-NO = says(complaint="is not ready")
+NO = says(unhealthy_reason="is not ready")
 STARTS = NO | UNLOCKED
 BESIDE = {"n3": UNLOCKED}
 """A new node is ready beside the three old ones."""
@@ -98,7 +98,7 @@ def test_a_task_too_many_is_a_scale_in_or_a_twin(text, desired, then):
 
 
 def test_a_scale_in_is_drained_although_nobody_deploys():
-    nobody = {"deployment": Deployment("", Progress.RUNNING)}
+    nobody = {"deployment": Deployment("", DeploymentStatus.RUNNING)}
     limits = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
     found = decided(STEADY, limits=limits, poll=nobody, desired=2, **CLUSTER)
     assert test_decision.step(found) == "drain n0"
@@ -145,9 +145,9 @@ def test_the_node_that_was_taken_down_gets_its_lock_only_when_it_is_ready(text, 
 @pytest.mark.parametrize(
     ("membership", "incomplete", "pending"),
     [
-        (Membership.DECLARED, ("A task stops.",), True),
-        (Membership.DECLARED, (), False),
-        (Membership.CONFIRMED, ("A stream lags.",), False),
+        (MemberListSource.DECLARED, ("A task stops.",), True),
+        (MemberListSource.DECLARED, (), False),
+        (MemberListSource.CONFIRMED, ("A stream lags.",), False),
     ],
 )
 def test_done_may_be_due_once_a_task_has_stopped(membership, incomplete, pending):
@@ -167,7 +167,10 @@ def test_done_may_be_due_once_a_task_has_stopped(membership, incomplete, pending
     ],
 )
 def test_a_no_is_an_echo_if_all_but_the_one_that_is_away_say_it(keys, echoes):
-    assert is_echo(observation(STEADY, **CLUSTER | keys).facts.observation) is echoes
+    assert (
+        may_be_cluster_wide_unreadiness(observation(STEADY, **CLUSTER | keys).facts.observation)
+        is echoes
+    )
 
 
 def test_an_echo_unsettles_nothing():
@@ -193,8 +196,8 @@ def test_a_new_nodes_no_counts_not_while_another_is_away(keys, counts):
 
 
 def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it_is_unresponsive():
-    before = {"troubles": {test_verdict.NEW: Trouble(5.0, 1, 999.0)}}
-    assert test_verdict.of_version(before, n1=STARTS, n2=NO, **CLUSTER) == {"troubles": {}}
+    before = {"unhealthy_periods": {test_verdict.NEW: UnhealthyPeriod(5.0, 1, 999.0)}}
+    assert test_verdict.of_version(before, n1=STARTS, n2=NO, **CLUSTER) == {"unhealthy_periods": {}}
     assert "troubles" not in test_verdict.of_version(before, n1=STARTS, n2=DOWN, **CLUSTER)
 
 
@@ -283,7 +286,10 @@ def test_a_broken_task_that_a_rollback_has_taken_back_must_be_replaced(text, key
 
 
 NEEDED = says(needed="cannot be spared")
-FIRST_DUE = (DueNode("n0", Due.OUTDATED, Rule.QUORUM_NEEDS_IT), DueNode("n1", Due.OUTDATED, None))
+FIRST_DUE = (
+    DueNode("n0", ReplacementReason.OUTDATED, Rule.QUORUM_NEEDS_IT),
+    DueNode("n1", ReplacementReason.OUTDATED, None),
+)
 
 
 @pytest.mark.parametrize(

@@ -5,13 +5,13 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.rules import Due, DueNode, Rule
+from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
 from quorumshift.guard.decisions.drains import REQUESTS, done_step, is_for_scale_in, with_requests
-from quorumshift.guard.model.memory import DoneStep
 from quorumshift.guard.model.moves import Move
+from quorumshift.guard.model.poll_state import DoneStep
 from tests.guard.observations import DOWN, observation, says
 
-DUE = (DueNode("n1", Due.OUTDATED, None),)
+DUE = (DueNode("n1", ReplacementReason.OUTDATED, None),)
 THREE = "good0 > new1 | good0 > new1 | good0 > new1"
 UNDRAINED = says(undrained="has shards")
 RELEASE = Step(StepKind.RELEASE, "n1", None, None, "")
@@ -82,9 +82,9 @@ def test_a_node_that_says_that_it_needs_a_drain_gets_one(before, keys, step):
     [
         (RELEASE, DUE, {}, True),
         (None, DUE, {}, True),
-        (None, (DueNode("n1", Due.OUTDATED, Rule.QUORUM_NEEDS_IT),), {}, True),
-        (None, (DueNode("n1", Due.OUTDATED, Rule.PAUSED),), {}, False),
-        (None, (DueNode("n2", Due.OUTDATED, None), *DUE), {}, False),
+        (None, (DueNode("n1", ReplacementReason.OUTDATED, Rule.QUORUM_NEEDS_IT),), {}, True),
+        (None, (DueNode("n1", ReplacementReason.OUTDATED, Rule.PAUSED),), {}, False),
+        (None, (DueNode("n2", ReplacementReason.OUTDATED, None), *DUE), {}, False),
         (None, (), {}, False),
         (replace(RELEASE, kind=StepKind.LOCK), DUE, {}, False),
         (RELEASE, DUE, {"n1": {}}, False),
@@ -106,7 +106,7 @@ def test_the_next_node_is_not_released_before_its_drain_has_ended(step, due, key
 
 
 def test_a_scale_in_has_requests_until_its_drain_is_undone():
-    surplus = Move("", due=(*DUE, DueNode("n2", Due.SURPLUS, None)))
+    surplus = Move("", due=(*DUE, DueNode("n2", ReplacementReason.SURPLUS, None)))
     steps = [DoneStep(0.0, kind, "n1", "") for kind in (StepKind.DRAIN, StepKind.RELEASE)]
     assert is_for_scale_in(surplus, [])
     assert is_for_scale_in(Move(""), steps)

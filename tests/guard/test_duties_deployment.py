@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import SavedSnapshot
@@ -14,12 +14,12 @@ from quorumshift.guard.decisions.duties import deployment
 from quorumshift.guard.decisions.results import after_action
 from quorumshift.guard.model.actions import AddEvidence, CheckNode, Deploy, RegisterUnpinned, Result
 from quorumshift.guard.model.cache import Applied, Cache
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
 from quorumshift.guard.model.events import Stopped, Straggling, Updated
-from quorumshift.guard.model.knowledge import Knowledge, Polled
-from quorumshift.guard.model.memory import Label
-from quorumshift.guard.model.plan import Plan, Save, Then
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.loop_context import LoopContext, Polled
+from quorumshift.guard.model.poll_state import Label
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState
 from tests.guard.knowledge import (
     BEGUN,
     DEPLOYING,
@@ -36,12 +36,12 @@ from tests.guard.knowledge import (
 from tests.guard.observations import DEAD, ETCD, OUTSIDE, UNLOCKED
 from tests.guard.situations import record, target
 
-UNPROVEN = replace(RUNNING, unproven=("new0",))
+UNPROVEN = replace(RUNNING, leftover_deployment_ids=("new0",))
 OLDER_STOP = polling(cache={"record": UNPROVEN}, older_stop=True)
 
 
 def test_the_stop_of_an_older_command_is_obeyed():
-    assert deployment.obey_older_stop(OLDER_STOP) == Plan(OLDER_STOP, change=Stopped("r-1"))
+    assert deployment.obey_older_stop(OLDER_STOP) == DutyResult(OLDER_STOP, change=Stopped("r-1"))
 
 
 @rows(
@@ -51,7 +51,7 @@ def test_the_stop_of_an_older_command_is_obeyed():
         "no record yet": {"cache": None},
         "a later round": {"poll": {"at": 1001.0}},
         "nothing was superseded": {"cache": {"record": RUNNING}},
-        "rolling back": {"cache": {"record": replace(UNPROVEN, status=Status.ROLLING_BACK)}},
+        "rolling back": {"cache": {"record": replace(UNPROVEN, status=RecordStatus.ROLLING_BACK)}},
     },
 )
 def test_no_older_stop_is_obeyed(changes):
@@ -67,7 +67,7 @@ def having_read(observation=DEPLOYING, *, table=True, thorough=True, unsaved=Fal
     observation = replace(observation, state=state)
     polled = Polled(observation, state if table else None, state, cache, thorough)
     memory = replace(before.poll.memory, steady_since=900.0)
-    return changed(known, polled=polled, memory=memory).without(Knowledge.observation)
+    return changed(known, polled=polled, memory=memory).without(LoopContext.observation)
 
 
 PAUSED = observed(BEGUN, replace(RUNNING, paused="Kim"))
@@ -82,7 +82,9 @@ CHECK = HookResult("s2", True, "s2 is now a voter.")
 def test_a_decision_is_saved_over_the_state_that_was_read():
     known = having_read(observed(ONE_NEW, RUNNING))
     plan = deployment.decide_and_save(known)
-    assert plan == Plan(plan.known, change=Save(plan.known.decision.state, known.polled.stored))
+    assert plan == DutyResult(
+        plan.known, change=Save(plan.known.decision.state, known.polled.stored)
+    )
     assert plan.known.poll == replace(known.poll, cache=known.polled.cache)
     assert plan.known.decision.poll.waits_for == "Running checks on s2."
 
@@ -110,7 +112,7 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
         "cluster": observation.facts.observation,
     }
     again = changed(known, poll=kept, must_be_thorough=True, must_ask_table=asks_table)
-    expected = Plan(again.without(Knowledge.polled), then=Then.SAME_DUTY)
+    expected = DutyResult(again.without(LoopContext.polled), then=LoopControl.SAME_DUTY)
     assert deployment.decide_and_save(known) == expected
 
 
@@ -142,7 +144,9 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
             "remove",
         ),
         "a rollback": (
-            observed("good0 | good0 | new1 > good2", replace(RUNNING, status=Status.ROLLING_BACK)),
+            observed(
+                "good0 | good0 | new1 > good2", replace(RUNNING, status=RecordStatus.ROLLING_BACK)
+            ),
             {"table": False, "poll": {"phase": Phase.ROLLING_BACK}},
             "release",
         ),
@@ -151,12 +155,12 @@ def test_a_poll_reads_again_before_it_acts(observation, keys, asks_table):
 def test_a_poll_goes_on_with_what_it_has_read(observation, keys, kind):
     plan = deployment.decide_and_save(having_read(observation, **keys))
     taken = plan.known.decision.move.step
-    assert (plan.then, taken and taken.kind) == (Then.NEXT_DUTY, kind)
+    assert (plan.then, taken and taken.kind) == (LoopControl.NEXT_DUTY, kind)
 
 
 def test_a_decision_is_dropped_if_another_actor_has_saved_first():
-    plan = deployment.adopt_decision(polling(poll={"meaning": None}))
-    assert plan == Plan(polling(pause=pacing.SOON), then=Then.LAST_DUTY)
+    plan = deployment.adopt_decision(polling(poll={"assessment": None}))
+    assert plan == DutyResult(polling(next_round_seconds=pacing.SOON), then=LoopControl.LAST_DUTY)
 
 
 @rows(
@@ -174,26 +178,26 @@ def test_a_decision_is_dropped_if_another_actor_has_saved_first():
     },
 )
 def test_the_cache_notes_what_the_table_lacks(table, changes_state, unsaved, cache):
-    known = having_read(table=table, applied=Applied(State(HELD), unsaved=unsaved))
+    known = having_read(table=table, applied=Applied(GuardState(HELD), unsaved=unsaved))
     polled = known.polled
-    known = changed(known, decision={"state": State(HELD) if changes_state else polled.state})
+    known = changed(known, decision={"state": GuardState(HELD) if changes_state else polled.state})
     poll = replace(known.decision.poll, cache=replace(polled.cache, **cache))
     expected = changed(known, poll=poll, observation=polled.observation, identity=IDENTITY)
-    assert deployment.adopt_decision(known) == Plan(expected)
+    assert deployment.adopt_decision(known) == DutyResult(expected)
 
 
 BAD = verdict.fault("VoterCrashed", "it crashed")
 
 
 def test_no_action_follows_a_decision_that_ends_the_polls():
-    known = having_read(applied=Applied(State()))
-    known = changed(known, decision={"poll": replace(known.poll, meaning=BAD)})
-    assert deployment.adopt_decision(known).then is Then.LAST_DUTY
+    known = having_read(applied=Applied(GuardState()))
+    known = changed(known, decision={"poll": replace(known.poll, assessment=BAD)})
+    assert deployment.adopt_decision(known).then is LoopControl.LAST_DUTY
 
 
 def test_stragglers_are_rolled_back_if_the_decision_says_so():
-    known = polling(decision={"rolls_back": True})
-    assert deployment.roll_back_stragglers(known) == Plan(known, change=Straggling("r-1"))
+    known = polling(decision={"starts_rollback": True})
+    assert deployment.roll_back_stragglers(known) == DutyResult(known, change=Straggling("r-1"))
     assert deployment.roll_back_stragglers(polling()) is None
 
 
@@ -201,10 +205,14 @@ def test_each_unpinned_service_is_recorded_before_the_next_is_deployed():
     known = polling(observed("good0 | pin2 | pin2", RUNNING), decision={"unpins": ("s2", "s1")})
     deploy = Deploy(RegisterUnpinned("arn/app:5"), node="s2", why="It waits.")
     rest = changed(known, decision={"unpins": ("s1",)})
-    assert deployment.unpin_services(known) == Plan(rest, [deploy], then=Then.SAME_DUTY)
+    assert deployment.unpin_services(known) == DutyResult(
+        rest, [deploy], then=LoopControl.SAME_DUTY
+    )
     deployed = after_action(rest, deploy, Result(1000, target("new3")))
     updated = Updated("r-1", {"s2": target("new3")})
-    assert deployment.unpin_services(deployed) == Plan(rest, change=updated, then=Then.SAME_DUTY)
+    assert deployment.unpin_services(deployed) == DutyResult(
+        rest, change=updated, then=LoopControl.SAME_DUTY
+    )
     assert deployment.unpin_services(polling()) is None
 
 
@@ -221,15 +229,18 @@ def joined(record=RUNNING, name="s2", **keys):
 def test_a_new_node_is_checked():
     passed = HookResult("s2/abc", True, "s2 is now a voter.")
     after = changed(
-        joined(), memory={"checked": ("s2/new1/0",)}, notes={"unstored_check": passed}, pause=0
+        joined(),
+        memory={"checked": ("s2/new1/0",)},
+        notes={"unstored_check": passed},
+        next_round_seconds=0,
     )
     check = CheckNode("n2", RUNNING.deployment(), passed, node="s2", why="The node is now a voter.")
-    assert deployment.check_new_node(joined()) == Plan(after, [check])
+    assert deployment.check_new_node(joined()) == DutyResult(after, [check])
 
 
 def test_a_declared_node_that_is_named_by_its_task_is_only_called_ready():
     plan = deployment.check_new_node(
-        joined(name="abc", cluster={"membership": Membership.DECLARED})
+        joined(name="abc", cluster={"membership": MemberListSource.DECLARED})
     )
     assert plan.known.notes.unstored_check == HookResult("abc", True, "abc is ready.")
 
@@ -245,8 +256,8 @@ def test_a_node_is_only_noted_if_checks_are_skipped_or_absent():
     "changes",
     {
         "none is new": {"decision": {"check": None}},
-        "no record": {"decision": {"state": State()}},
-        "between two steps": {"pause": 0},
+        "no record": {"decision": {"state": GuardState()}},
+        "between two steps": {"next_round_seconds": 0},
     },
 )
 def test_no_node_is_checked(changes):
@@ -263,21 +274,23 @@ def test_no_node_is_checked(changes):
 def test_a_check_is_kept_in_the_poll_and_stored_once(read_at, actions):
     known = polling(cache={"read_at": read_at})
     plan = deployment.store_check(changed(known, notes={"unstored_check": CHECK}))
-    assert plan == Plan(changed(known, poll={"checks": (CHECK,)}), actions)
+    assert plan == DutyResult(changed(known, poll={"checks": (CHECK,)}), actions)
     assert deployment.store_check(plan.known) is None
 
 
 SNAPSHOT_DUE = polling(
-    poll={"rule": Rule.SNAPSHOT}, invocation={"snapshot": SavedSnapshot(error="full")}, pause=1
+    poll={"rule": Rule.SNAPSHOT},
+    invocation={"snapshot": SavedSnapshot(error="full")},
+    next_round_seconds=1,
 )
-NEWS = polling(memory={"left": 2}, pause=1)
+NEWS = polling(memory={"left": 2}, next_round_seconds=1)
 RELEASED = {"steps": (done(StepKind.RELEASE, 999),)}
 
 
 @rows(
     "known, early",
     {
-        "it has ended": (polling(poll={"meaning": BAD}), 0),
+        "it has ended": (polling(poll={"assessment": BAD}), 0),
         "the time is up": (polling(now=1020), 0),
         "a snapshot is due": (SNAPSHOT_DUE, 0),
         "a node is done": (changed(NEWS, limits=MANAGED), 1),
@@ -289,35 +302,37 @@ RELEASED = {"steps": (done(StepKind.RELEASE, 999),)}
     },
 )
 def test_the_invocation_returns(known, early):
-    expected = Plan(changed(known, poll={"early": early}), then=Then.RETURN)
+    expected = DutyResult(changed(known, poll={"early": early}), then=LoopControl.RETURN)
     assert deployment.poll_again_or_return(known) == expected
 
 
 @rows(
     "known",
     {
-        "only the rule is new": polling(poll={"rule": Rule.CHECKS}, pause=1),
+        "only the rule is new": polling(poll={"rule": Rule.CHECKS}, next_round_seconds=1),
         "the snapshot was due before": changed(
             SNAPSHOT_DUE, invocation={"first": SNAPSHOT_DUE.poll}
         ),
-        "a step may follow": changed(NEWS, pause=0),
+        "a step may follow": changed(NEWS, next_round_seconds=0),
         "a released member must be removed": changed(NEWS, poll=RELEASED, limits=MANAGED),
         "too many have returned early": changed(NEWS, poll={"early": 60}),
     },
 )
 def test_the_invocation_polls_again(known):
-    expected = Plan(known, sleep=known.pause, then=Then.NEXT_ROUND)
+    expected = DutyResult(known, sleep=known.next_round_seconds, then=LoopControl.NEXT_ROUND)
     assert deployment.poll_again_or_return(known) == expected
 
 
 def test_the_time_of_a_failed_round_counts_against_no_node():
-    known = polling(now=1030, notes={"unstored_check": CHECK}, poll={"meaning": None})
-    poll = {"at": 1030, "waited": 130, "unseen": "denied"}
-    expected = polling(now=1030, poll=poll, memory={"progress_at": 930}, pause=pacing.IDLE)
+    known = polling(now=1030, notes={"unstored_check": CHECK}, poll={"assessment": None})
+    poll = {"at": 1030, "waited": 130, "aws_error": "denied"}
+    expected = polling(
+        now=1030, poll=poll, memory={"progress_at": 930}, next_round_seconds=pacing.IDLE
+    )
     assert deployment.after_error(known, PermissionError("denied")) == expected
 
 
 def test_only_an_outage_may_fail_two_rounds_in_a_row():
-    known = polling(poll={"unseen": "denied"})
+    known = polling(poll={"aws_error": "denied"})
     assert deployment.after_error(known, PermissionError("denied")) is None
-    assert deployment.after_error(known, Transient("down")).poll.unseen == "down"
+    assert deployment.after_error(known, Transient("down")).poll.aws_error == "down"

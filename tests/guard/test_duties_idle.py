@@ -6,8 +6,8 @@ from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan, DueVoter
-from quorumshift.domain.rules import Due, Rule
-from quorumshift.guard.decisions.duties import idle
+from quorumshift.domain.rules import ReplacementReason, Rule
+from quorumshift.guard.decisions.duties import reconciler
 from quorumshift.guard.model.actions import (
     Append,
     Bootstrap,
@@ -17,12 +17,12 @@ from quorumshift.guard.model.actions import (
     Machine,
     StartExecution,
 )
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
 from quorumshift.guard.model.journals import Identity, Journal, Reported
-from quorumshift.guard.model.knowledge import Knowledge
+from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import UnlockChanged
-from quorumshift.guard.model.plan import Plan, Save, Then
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import State, Watch
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState, Watch
 from tests.guard import observations
 from tests.guard.knowledge import (
     ALL_NEW,
@@ -53,15 +53,17 @@ SCHEDULED = {"is_scheduled": True}
 
 def test_dead_voters_are_removed_without_the_table_where_nodes_vote_by_themselves():
     known = reconciling(limits={"votes_by_itself": True})
-    assert idle.remove_dead_voters(known) == Plan(known, steps_without_table=(StepKind.REMOVE,))
-    assert idle.remove_dead_voters(reconciling()) is None
+    assert reconciler.remove_dead_voters(known) == DutyResult(
+        known, steps_without_table=(StepKind.REMOVE,)
+    )
+    assert reconciler.remove_dead_voters(reconciling()) is None
 
 
 @rows(
     "invocation, result, then",
     {
-        "an event ends": ({}, ("followed",), Then.RETURN),
-        "the schedule goes on": (SCHEDULED, (), Then.NEXT_DUTY),
+        "an event ends": ({}, ("followed",), LoopControl.RETURN),
+        "the schedule goes on": (SCHEDULED, (), LoopControl.NEXT_DUTY),
     },
 )
 def test_steps_are_left_to_an_execution_but_an_unlock_is_reported(invocation, result, then):
@@ -69,13 +71,15 @@ def test_steps_are_left_to_an_execution_but_an_unlock_is_reported(invocation, re
     known = reconciling(unlocked, running_deploy=RUNS, invocation=invocation)
     after = changed(known, notes={"is_followed": True, "allowed_steps": (), "done": result})
     message = UnlockChanged(UNLOCK, is_on=True, once="unlocked-2000-s0")
-    assert idle.leave_to_execution(known) == Plan(after, [message], then=then)
+    assert reconciler.leave_to_execution(known) == DutyResult(after, [message], then=then)
 
 
 def test_without_an_execution_the_reconciler_goes_on_and_will_look_for_one_again():
-    assert idle.leave_to_execution(reconciling()) == Plan(reconciling())
+    assert reconciler.leave_to_execution(reconciling()) == DutyResult(reconciling())
     orphan = reconciling(DEPLOYING)
-    assert idle.leave_to_execution(changed(orphan, running_deploy=ENDED)) == Plan(orphan)
+    assert reconciler.leave_to_execution(changed(orphan, running_deploy=ENDED)) == DutyResult(
+        orphan
+    )
 
 
 MANY = reconciling(limits={"services": 10})
@@ -83,31 +87,38 @@ MANY = reconciling(limits={"services": 10})
 
 def test_the_reconciler_with_the_turn_waits_once_and_the_others_end():
     claim = ClaimTurn(at=1003, after=1000.2, may_fail=True)
-    assert idle.share_observation(MANY) == Plan(MANY, [claim], then=Then.SAME_DUTY)
-    plan = idle.share_observation(changed(MANY, notes={"has_turn": True}))
-    assert (plan.sleep, plan.then) == (3, Then.NEXT_ROUND)
-    assert idle.share_observation(plan.known.next_round()) is None
-    assert idle.share_observation(changed(MANY, notes={"has_turn": False})).then is Then.RETURN
+    assert reconciler.share_observation(MANY) == DutyResult(
+        MANY, [claim], then=LoopControl.SAME_DUTY
+    )
+    plan = reconciler.share_observation(changed(MANY, notes={"has_turn": True}))
+    assert (plan.sleep, plan.then) == (3, LoopControl.NEXT_ROUND)
+    assert reconciler.share_observation(plan.known.next_round()) is None
+    assert (
+        reconciler.share_observation(changed(MANY, notes={"has_turn": False})).then
+        is LoopControl.RETURN
+    )
 
 
 def test_a_small_cluster_and_maintenance_wait_for_no_turn():
-    assert idle.share_observation(reconciling(limits={"services": 5})) is None
-    assert idle.share_observation(changed(MANY, invocation={"maintains": True})) is None
+    assert reconciler.share_observation(reconciling(limits={"services": 5})) is None
+    assert reconciler.share_observation(changed(MANY, invocation={"maintains": True})) is None
 
 
 BOOTSTRAPS = reconciling(limits={"bootstraps": True})
 
 
 def test_the_cluster_is_bootstrapped_only_if_that_is_configured():
-    assert idle.bootstrap(BOOTSTRAPS).actions == [Bootstrap()]
-    assert idle.bootstrap(reconciling()) is None
+    assert reconciler.bootstrap(BOOTSTRAPS).actions == [Bootstrap()]
+    assert reconciler.bootstrap(reconciling()) is None
 
 
 def test_lost_members_are_looked_for_in_a_bootstrapped_cluster_with_all_its_services():
-    assert idle.report_lost_members(BOOTSTRAPS).actions == [Bootstrap(HEALTHY.facts.observation)]
-    assert idle.report_lost_members(reconciling()) is None
-    assert idle.report_lost_members(changed(BOOTSTRAPS, notes={"no_cluster": "none"})) is None
-    assert idle.report_lost_members(changed(BOOTSTRAPS, observation=MISSING)) is None
+    assert reconciler.report_lost_members(BOOTSTRAPS).actions == [
+        Bootstrap(HEALTHY.facts.observation)
+    ]
+    assert reconciler.report_lost_members(reconciling()) is None
+    assert reconciler.report_lost_members(changed(BOOTSTRAPS, notes={"no_cluster": "none"})) is None
+    assert reconciler.report_lost_members(changed(BOOTSTRAPS, observation=MISSING)) is None
 
 
 @rows(
@@ -120,19 +131,23 @@ def test_lost_members_are_looked_for_in_a_bootstrapped_cluster_with_all_its_serv
 )
 def test_a_cluster_that_is_scaled_to_zero_is_forgotten(text, bootstraps, more):
     known = reconciling(observed(text, desired=0), limits={"bootstraps": bootstraps})
-    assert idle.forget_emptied_cluster(known) is None
+    assert reconciler.forget_emptied_cluster(known) is None
     known = changed(known, limits={"may_scale_to_zero": True})
     actions = [Append(Journal.EMPTIED, 1000), Append(Journal.IDENTITY, Identity()), *more]
     after = changed(known, notes={"done": ("scaled to zero",)})
-    assert idle.forget_emptied_cluster(known) == Plan(after, actions, then=Then.RETURN)
+    assert reconciler.forget_emptied_cluster(known) == DutyResult(
+        after, actions, then=LoopControl.RETURN
+    )
 
 
 def test_another_cluster_is_observed_again_if_an_older_command_has_accepted_it():
     known = reconciling(identity=Identity(members=("other",)), older_acceptance=True)
     forget = Append(Journal.IDENTITY, Identity())
-    assert idle.obey_older_acceptance(known) == Plan(known.without(Knowledge.observation), [forget])
-    assert idle.obey_older_acceptance(changed(known, older_acceptance=False)) is None
-    assert idle.obey_older_acceptance(reconciling(identity=None)) is None
+    assert reconciler.obey_older_acceptance(known) == DutyResult(
+        known.without(LoopContext.observation), [forget]
+    )
+    assert reconciler.obey_older_acceptance(changed(known, older_acceptance=False)) is None
+    assert reconciler.obey_older_acceptance(reconciling(identity=None)) is None
 
 
 NEW_TASKS = ("s0/new1/0", "s1/new1/0", "s2/new1/0")
@@ -161,14 +176,16 @@ STEADY = reconciling(
     },
 )
 def test_a_held_version_is_saved_as_good_after_two_healthy_runs(known, good):
-    after = idle.update_state(known).known
+    after = reconciler.update_state(known).known
     assert after.state.good["s0"].deployment == good
-    assert idle.save_state(after) == Plan(after, change=Save(after.state, over=known.stored))
+    assert reconciler.save_state(after) == DutyResult(
+        after, change=Save(after.state, over=known.stored)
+    )
 
 
 def test_the_state_stays_while_a_service_is_missing():
-    assert idle.update_state(reconciling(MISSING)) is None
-    assert idle.save_state(reconciling(MISSING)) is None
+    assert reconciler.update_state(reconciling(MISSING)) is None
+    assert reconciler.save_state(reconciling(MISSING)) is None
 
 
 DRAINED = reconciling(
@@ -177,15 +194,15 @@ DRAINED = reconciling(
 
 
 def test_a_drain_is_undone_before_that_is_noted():
-    request, note = idle.undo_drain(DRAINED).actions
+    request, note = reconciler.undo_drain(DRAINED).actions
     assert (request.step.kind, note) == (StepKind.DONE, Append(Journal.DONE, "r-1 held"))
 
 
 @rows(
     "changes",
     {
-        "no deployment": {"stored": State()},
-        "finished": {"stored": State(record(status=Status.SUCCEEDED))},
+        "no deployment": {"stored": GuardState()},
+        "finished": {"stored": GuardState(record(status=RecordStatus.SUCCEEDED))},
         "followed": {"notes": {"is_followed": True}},
         "no such request": {"limits": {"requests": ()}},
         "no node answers": {"observation": observed(n0=DOWN, n1=DOWN, n2=DOWN)},
@@ -193,7 +210,7 @@ def test_a_drain_is_undone_before_that_is_noted():
     },
 )
 def test_no_drain_is_undone(changes):
-    assert idle.undo_drain(changed(DRAINED, **changes)) is None
+    assert reconciler.undo_drain(changed(DRAINED, **changes)) is None
 
 
 QUIET = reconciling(
@@ -219,7 +236,7 @@ WATCHED = changed(QUIET, observation=with_state(HEALTHY, watch=WATCH))
 )
 def test_the_repair_loop_is_started(known):
     start = StartExecution(Machine.REPAIR, known.last_repair.name, "repair", why="A vote.")
-    assert idle.start_repair_or_watch(known) == Plan(known, [start])
+    assert reconciler.start_repair_or_watch(known) == DutyResult(known, [start])
 
 
 def test_the_watch_is_started_after_a_deployment():
@@ -229,7 +246,7 @@ def test_the_watch_is_started_after_a_deployment():
         "watch",
         why="Monitoring the nodes for failures, because a deployment just finished.",
     )
-    assert idle.start_repair_or_watch(WATCHED) == Plan(WATCHED, [start])
+    assert reconciler.start_repair_or_watch(WATCHED) == DutyResult(WATCHED, [start])
 
 
 @rows(
@@ -239,7 +256,7 @@ def test_the_watch_is_started_after_a_deployment():
         "a hold": ON_HOLD,
         "the loop runs": changed(PENDING, last_repair=RUNS),
         "no cluster": changed(PENDING, notes={"no_cluster": "none"}),
-        "an open deployment": changed(PENDING, stored=State(RUNNING)),
+        "an open deployment": changed(PENDING, stored=GuardState(RUNNING)),
         "scaled to zero": changed(
             PENDING, observation=observed(desired=0), limits={"may_scale_to_zero": True}
         ),
@@ -254,10 +271,10 @@ def test_the_watch_is_started_after_a_deployment():
     },
 )
 def test_neither_repair_nor_watch_is_started(known):
-    assert idle.start_repair_or_watch(known) is None
+    assert reconciler.start_repair_or_watch(known) is None
 
 
-RETIRING = DuePlan(1000, (DueVoter("n1", "task", "s1", Due.RETIRING, 1480),))
+RETIRING = DuePlan(1000, (DueVoter("n1", "task", "s1", ReplacementReason.RETIRING, 1480),))
 MAINTAINS = reconciling(invocation={"maintains": True}, maintenance=(RETIRING, ENDED))
 
 
@@ -275,13 +292,15 @@ def test_a_due_node_is_restarted(bake, failure, more):
     why = "AWS is retiring s1, and may stop it as early as 1970-01-01 00:24 UTC."
     request = {"description": why, "initiator": "AWS", "restart": "s1", "due": {"task": "retiring"}}
     start = StartExecution(Machine.DEPLOY, "mine", "due", request | more, why=why)
-    assert idle.replace_due_nodes(known).actions == [start, Append(Journal.DUE, RETIRING)]
+    assert reconciler.replace_due_nodes(known).actions == [start, Append(Journal.DUE, RETIRING)]
 
 
 @rows("rule, count", {"a hold": (Rule.HELD, 1), "its turn": (Rule.ONE_AT_A_TIME, 0)})
 def test_a_due_node_is_reported_unless_it_only_waits_for_its_turn(rule, count):
     due = replace(RETIRING, rule=rule)
-    *messages, note = idle.replace_due_nodes(changed(MAINTAINS, maintenance=(due, ENDED))).actions
+    *messages, note = reconciler.replace_due_nodes(
+        changed(MAINTAINS, maintenance=(due, ENDED))
+    ).actions
     assert [message.once for message in messages] == [due.cause_to_report()] * count
     assert note == Append(Journal.DUE, due)
 
@@ -297,12 +316,14 @@ def test_a_due_node_is_reported_unless_it_only_waits_for_its_turn(rule, count):
     },
 )
 def test_no_node_is_restarted(changes):
-    assert idle.replace_due_nodes(changed(MAINTAINS, **changes)) is None
+    assert reconciler.replace_due_nodes(changed(MAINTAINS, **changes)) is None
 
 
 def test_only_a_healthy_clusters_log_position_is_stored():
-    assert idle.store_log_position(reconciling()).actions == [Append(Journal.IDENTITY, IDENTITY)]
-    assert idle.store_log_position(reconciling(OUTAGE)) is None
+    assert reconciler.store_log_position(reconciling()).actions == [
+        Append(Journal.IDENTITY, IDENTITY)
+    ]
+    assert reconciler.store_log_position(reconciling(OUTAGE)) is None
 
 
 def replacing(task, at=1000.0):
@@ -315,13 +336,13 @@ def test_a_replacement_is_finished_when_its_node_has_left():
     finish = FinishReplacement(
         known.observation.facts.observation, node="gone", why="The node has left the cluster."
     )
-    assert idle.finish_replacement(known) == Plan(known, [finish])
-    assert idle.finish_replacement(replacing("1")) is None
-    assert idle.finish_replacement(reconciling()) is None
+    assert reconciler.finish_replacement(known) == DutyResult(known, [finish])
+    assert reconciler.finish_replacement(replacing("1")) is None
+    assert reconciler.finish_replacement(reconciling()) is None
 
 
 def test_a_replacement_that_takes_too_long_is_given_up_with_a_message():
-    plan = idle.finish_replacement(replacing("1", at=3000.0))
+    plan = reconciler.finish_replacement(replacing("1", at=3000.0))
     assert plan.known.notes.news == (plan.actions[0].why,)
 
 
@@ -353,6 +374,8 @@ def test_a_hung_node_that_holds_up_urgent_maintenance_is_restarted_first(down, r
         "due": {"s2/good0/0": "unhealthy"},
     }
     started = [
-        one for one in idle.replace_due_nodes(known).actions if isinstance(one, StartExecution)
+        one
+        for one in reconciler.replace_due_nodes(known).actions
+        if isinstance(one, StartExecution)
     ]
     assert started == [StartExecution(Machine.DEPLOY, "mine", "due", request, why=why)] * starts

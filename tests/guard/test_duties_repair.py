@@ -7,10 +7,10 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.duties import repair
 from quorumshift.guard.model.actions import Append, Machine, Rewrite, StartExecution
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.events import Unwatched
-from quorumshift.guard.model.journals import Journal, Told
+from quorumshift.guard.model.journals import Journal, SentAlert
 from quorumshift.guard.model.notifications import NodesDown, QuorumLost
-from quorumshift.guard.model.plan import Plan, Then
 from quorumshift.guard.model.state import Watch
 from tests.guard.knowledge import (
     BEGUN,
@@ -33,17 +33,17 @@ def test_a_successor_is_started_before_the_history_is_full():
     known = reconciling(invocation={"polls": 1500, "execution": "repair-1"})
     why = "The previous execution reached its Step Functions history limit."
     start = StartExecution(Machine.REPAIR, "repair-1", "repair", why=why)
-    assert repair.start_successor(known) == Plan(known, [start], then=Then.RETURN)
+    assert repair.start_successor(known) == DutyResult(known, [start], then=LoopControl.RETURN)
     assert repair.start_successor(changed(known, invocation={"polls": 1499})) is None
 
 
 def test_the_loop_goes_on_while_it_has_work():
     plan = repair.decide_or_end(reconciling(observed(n1=UNLOCKED)))
-    assert (plan.then, plan.known.decision.move.step.kind) == (Then.NEXT_DUTY, StepKind.LOCK)
+    assert (plan.then, plan.known.decision.move.step.kind) == (LoopControl.NEXT_DUTY, StepKind.LOCK)
     assert plan.known.poll is plan.known.decision.poll
 
 
-WAS_DOWN = {"memory": {"down_since": 900}, "reported_outages": (Told("s1", 950),)}
+WAS_DOWN = {"memory": {"down_since": 900}, "reported_outages": (SentAlert("s1", 950),)}
 
 
 @rows(
@@ -70,7 +70,11 @@ WAS_DOWN = {"memory": {"down_since": 900}, "reported_outages": (Told("s1", 950),
 )
 def test_the_loop_ends(known, actions):
     plan = repair.decide_or_end(known)
-    assert (plan.actions, plan.then, plan.known.notes.next_poll) == (actions, Then.RETURN, None)
+    assert (plan.actions, plan.then, plan.known.notes.next_poll) == (
+        actions,
+        LoopControl.RETURN,
+        None,
+    )
 
 
 COMING_BACK = {"limits": {"may_scale_to_zero": True}, "identity": None, "emptied_at": 900}
@@ -111,7 +115,9 @@ HELD_VOTES = {
 
 def test_the_invocation_goes_on_while_a_step_may_follow_the_last_one():
     known = changed(PENDING, memory={"began": 0}, poll={"steps": (done(StepKind.LOCK, 999),)})
-    assert repair.repair_again_or_return(known) == Plan(known, sleep=1, then=Then.NEXT_ROUND)
+    assert repair.repair_again_or_return(known) == DutyResult(
+        known, sleep=1, then=LoopControl.NEXT_ROUND
+    )
 
 
 @rows(
@@ -127,7 +133,7 @@ def test_the_invocation_goes_on_while_a_step_may_follow_the_last_one():
 def test_the_state_machine_waits_and_carries_no_observation(changes, seconds):
     known = changed(PENDING, **changes)
     after = changed(known, poll={"cluster": None, "verdict": None}, notes={"next_poll": seconds})
-    assert repair.repair_again_or_return(known) == Plan(after, then=Then.RETURN)
+    assert repair.repair_again_or_return(known) == DutyResult(after, then=LoopControl.RETURN)
 
 
 def test_only_a_failed_observation_is_left_to_the_next_poll():
@@ -140,7 +146,7 @@ def test_only_a_failed_observation_is_left_to_the_next_poll():
 
 def test_the_watch_ends_after_half_an_hour_of_observations():
     known = reconciling(invocation={"polls": 45})
-    assert repair.end_watch(known) == Plan(known, change=Unwatched(), then=Then.RETURN)
+    assert repair.end_watch(known) == DutyResult(known, change=Unwatched(), then=LoopControl.RETURN)
     assert repair.end_watch(reconciling(invocation={"polls": 44})) is None
 
 

@@ -8,7 +8,8 @@ from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
 from quorumshift.guard.decisions.duties import reports
 from quorumshift.guard.model.actions import Append, Rewrite
-from quorumshift.guard.model.journals import Identity, Journal, Reported, Told
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl
+from quorumshift.guard.model.journals import Identity, Journal, Reported, SentAlert
 from quorumshift.guard.model.notifications import (
     FailedLate,
     NodesDown,
@@ -16,8 +17,7 @@ from quorumshift.guard.model.notifications import (
     QuorumLost,
     UnlockChanged,
 )
-from quorumshift.guard.model.plan import Plan, Then
-from quorumshift.guard.model.state import State, Watch
+from quorumshift.guard.model.state import GuardState, Watch
 from tests.guard.knowledge import (
     ALL_NEW,
     BEGUN,
@@ -62,7 +62,7 @@ def test_a_late_failure_is_reported_until_it_is_stored(observation, advice):
     watch = Watch("r-1", 2000, failure="s1 crashed.")
     known = reconciling(with_state(observation, watch=watch))
     message = FailedLate(watch, f"s1 crashed. {HEALTHY.health}", advice, once="failed-late-r-1")
-    assert reports.report_late_failure(changed(known, stored=State())).actions == [message]
+    assert reports.report_late_failure(changed(known, stored=GuardState())).actions == [message]
     assert reports.report_late_failure(known) is None
 
 
@@ -76,19 +76,19 @@ def test_an_outage_counts_as_reported_only_after_its_message():
     assert message.text.startswith(
         "s1 and s2 are unhealthy or unreachable. Next: check the logs for s1"
     )
-    assert note == Rewrite(Journal.OUTAGES, (Told("s1 s2", 1000),), may_fail=True)
+    assert note == Rewrite(Journal.OUTAGES, (SentAlert("s1 s2", 1000),), may_fail=True)
     assert reports.outage_messages(reconciling(OUTAGE, reported_outages=note.values)) == []
 
 
 def test_an_outage_stays_the_same_when_one_of_its_tasks_stops():
     stopped = observed("good0 | good0:failed | good0", desired=1, **NO_QUORUM | {"n1": DEAD})
-    known = reconciling(stopped, reported_outages=(Told("s1 s2", 999),))
+    known = reconciling(stopped, reported_outages=(SentAlert("s1 s2", 999),))
     assert reports.outage_messages(known) == []
 
 
 def test_an_outage_of_a_held_version_says_how_the_hold_ends():
     known = reconciling(observed(ALL_NEW, HELD, **NO_QUORUM), reported_outages=())
-    assert reports.outage_messages(known)[0].text.endswith(f"Next: {HELD.ways_out()}.")
+    assert reports.outage_messages(known)[0].text.endswith(f"Next: {HELD.explain_hold_options()}.")
 
 
 def test_only_managed_members_without_a_quorum_get_the_daily_message():
@@ -101,10 +101,10 @@ def test_only_managed_members_without_a_quorum_get_the_daily_message():
 @rows(
     "identity, emptied_at, then",
     {
-        "lately": (Identity(), 1, Then.RETURN),
-        "long ago": (None, 0, Then.NEXT_DUTY),
-        "never": (None, None, Then.NEXT_DUTY),
-        "healthy since": (IDENTITY, 1, Then.NEXT_DUTY),
+        "lately": (Identity(), 1, LoopControl.RETURN),
+        "long ago": (None, 0, LoopControl.NEXT_DUTY),
+        "never": (None, None, LoopControl.NEXT_DUTY),
+        "healthy since": (IDENTITY, 1, LoopControl.NEXT_DUTY),
     },
 )
 def test_nothing_is_reported_while_an_emptied_cluster_comes_back(identity, emptied_at, then):
@@ -128,12 +128,12 @@ def test_a_service_that_has_never_run_is_no_gap():
 )
 def test_a_trouble_is_observed_again_after_a_pause(observation, configured, seconds):
     known = reconciling(observation, policy={"stabilisation_seconds": configured})
-    after = replace(changed(known, notes={"first_observation": observation}), readings={})
-    assert reports.confirm_troubles(known) == Plan(after, sleep=seconds)
+    after = replace(changed(known, notes={"first_observation": observation}), inputs={})
+    assert reports.confirm_troubles(known) == DutyResult(after, sleep=seconds)
 
 
 def test_a_healthy_cluster_is_observed_once():
-    expected = Plan(reconciling(notes={"first_observation": HEALTHY}))
+    expected = DutyResult(reconciling(notes={"first_observation": HEALTHY}))
     assert reports.confirm_troubles(reconciling()) == expected
 
 
@@ -153,7 +153,7 @@ def gaps(first, second, **changes):
         "a gap that is over": (
             HEALTHY,
             HEALTHY,
-            {"reported_gaps": (Told("a", -3000),)},
+            {"reported_gaps": (SentAlert("a", -3000),)},
             [],
             [Rewrite],
         ),
@@ -163,7 +163,7 @@ def gaps(first, second, **changes):
         "an outage that is over": (
             HEALTHY,
             HEALTHY,
-            {"reported_outages": (Told("a", 1),)},
+            {"reported_outages": (SentAlert("a", 1),)},
             [],
             [Rewrite],
         ),
@@ -188,7 +188,7 @@ def test_a_failed_step_is_a_gap_that_is_not_repeated_at_once():
     notes = {"failed": ("denied.",)}
     message, note = gaps(HEALTHY, HEALTHY, notes=notes).actions
     assert message.gaps[0].cause == "A guard action failed: denied"
-    assert note == Rewrite(Journal.GAPS, (Told("lock-failed", 1000),), may_fail=True)
+    assert note == Rewrite(Journal.GAPS, (SentAlert("lock-failed", 1000),), may_fail=True)
     assert gaps(HEALTHY, HEALTHY, notes=notes, reported_gaps=note.values).actions == []
 
 

@@ -9,10 +9,10 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.duties import steps
 from quorumshift.guard.decisions.results import after_action
 from quorumshift.guard.model.actions import Append, CompareCopies, RenewLocks, Result, TakeStep
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.journals import Identity, Journal
-from quorumshift.guard.model.knowledge import OldLocks
-from quorumshift.guard.model.memory import Label
-from quorumshift.guard.model.plan import Plan, Then
+from quorumshift.guard.model.loop_context import OldLocks
+from quorumshift.guard.model.poll_state import Label
 from tests.guard.knowledge import (
     DEPLOYING,
     IDENTITY,
@@ -34,7 +34,7 @@ OLD_LOCK = "The lock is due for renewal."
 def test_only_a_lock_is_taken_on_an_old_observation(kind, expires):
     known = polling(move={"step": step(kind)})
     action = TakeStep(step(kind), CLUSTER, expires, node="s1", why="It is due.", may_fail=True)
-    assert steps.take_step(known) == Plan(known, [action])
+    assert steps.take_step(known) == DutyResult(known, [action])
     assert steps.take_step(polling()) is None
 
 
@@ -83,11 +83,14 @@ def test_other_steps_need_no_table(changes):
 def test_a_shared_step_is_tried_once_and_followed_by_a_new_observation():
     unlocked = observed(n1=UNLOCKED)
     plan = steps.take_shared_steps(reconciling(unlocked))
-    assert ([action.step.kind for action in plan.actions], plan.then) == (["lock"], Then.SAME_DUTY)
-    assert "observation" not in plan.known.readings
+    assert ([action.step.kind for action in plan.actions], plan.then) == (
+        ["lock"],
+        LoopControl.SAME_DUTY,
+    )
+    assert "observation" not in plan.known.inputs
     assert plan.known.poll is plan.known.decision.poll
     again = changed(plan.known, observation=unlocked)
-    assert steps.take_shared_steps(changed(again, pause=0)) == Plan(again)
+    assert steps.take_shared_steps(changed(again, next_round_seconds=0)) == DutyResult(again)
 
 
 @rows(
@@ -102,7 +105,7 @@ def test_a_shared_step_is_tried_once_and_followed_by_a_new_observation():
 )
 def test_a_reconciler_takes_no_step(known):
     plan = steps.take_shared_steps(known)
-    assert plan == Plan(plan.known)
+    assert plan == DutyResult(plan.known)
 
 
 def test_the_schedule_renews_each_service_although_another_has_failed():
@@ -110,10 +113,10 @@ def test_the_schedule_renews_each_service_although_another_has_failed():
     for name, task in (("s0", "a"), ("s1", "b")):
         renewal = RenewLocks((task,), node=name, why=OLD_LOCK, may_fail=True)
         plan = steps.renew_all_locks(known)
-        assert plan == Plan(plan.known, [renewal], then=Then.SAME_DUTY)
+        assert plan == DutyResult(plan.known, [renewal], then=LoopControl.SAME_DUTY)
         known = after_action(plan.known, renewal, Result(1000, error=Transient(name)))
     expected = changed(known, notes={"failed": ("s0", "s1", "s2 is gone")})
-    assert steps.renew_all_locks(known) == Plan(expected)
+    assert steps.renew_all_locks(known) == DutyResult(expected)
 
 
 AGED = observed(
@@ -122,7 +125,11 @@ AGED = observed(
 
 
 @rows(
-    "changes", {"no step": {}, "a refused step": {"pause": 1, "poll": {"rule": Rule.STEP_REFUSED}}}
+    "changes",
+    {
+        "no step": {},
+        "a refused step": {"next_round_seconds": 1, "poll": {"rule": Rule.STEP_REFUSED}},
+    },
 )
 def test_locks_are_renewed_once_after_a_quarter_of_their_time(changes):
     plan = steps.renew_locks(reconciling(AGED, **changes))
@@ -132,7 +139,7 @@ def test_locks_are_renewed_once_after_a_quarter_of_their_time(changes):
 
 
 def test_no_lock_is_renewed_between_two_steps_or_while_it_is_young():
-    assert steps.renew_locks(reconciling(AGED, pause=0)) is None
+    assert steps.renew_locks(reconciling(AGED, next_round_seconds=0)) is None
     assert steps.renew_locks(reconciling()) is None
 
 
@@ -150,7 +157,7 @@ def test_new_members_are_stored():
     "changes",
     {
         "only the log has grown": {"identity": replace(IDENTITY, log=())},
-        "between two steps": {"pause": 0},
+        "between two steps": {"next_round_seconds": 0},
         "the table has failed": {"cache": {"read_at": 1001}},
         "in an outage": {"observation": OUTAGE},
     },

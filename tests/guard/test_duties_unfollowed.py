@@ -7,11 +7,11 @@ from quorumshift.domain.last_execution import LastExecution
 from quorumshift.guard.decisions.duties import unfollowed
 from quorumshift.guard.model.actions import Machine, StartExecution
 from quorumshift.guard.model.cache import Applied
-from quorumshift.guard.model.events import Condemned, Expiring, Orphaned
-from quorumshift.guard.model.knowledge import Knowledge
-from quorumshift.guard.model.plan import Plan
-from quorumshift.guard.model.record import Status, id_for
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.duty_result import DutyResult
+from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned
+from quorumshift.guard.model.loop_context import LoopContext
+from quorumshift.guard.model.record import RecordStatus, id_for
+from quorumshift.guard.model.state import GuardState
 from tests.guard.knowledge import (
     ARN,
     BEGUN,
@@ -34,7 +34,7 @@ from tests.guard.observations import DOWN, UNLOCKED
 from tests.guard.situations import each, record, services, version, with_deployment
 
 OVERDUE = replace(HELD, overdue=True)
-RESTORING = replace(HELD, foreign=True, ungated=True)
+RESTORING = replace(HELD, started_externally=True, ignores_alarms_and_freeze=True)
 SCHEDULED = {"is_scheduled": True}
 RETIRES = "AWS retires s0"
 
@@ -57,7 +57,7 @@ RUN_OUT = "ECS is not renewing the lock on n0 and will stop that voter in 0.3 ho
 
 
 def test_only_a_hold_that_begins_to_fail_is_observed_again_after_a_pause():
-    assert unfollowed.wait_to_confirm_failure(FAILING) == Plan(FAILING, sleep=10)
+    assert unfollowed.wait_to_confirm_failure(FAILING) == DutyResult(FAILING, sleep=10)
     for known in (holding(OVERDUE), holding(n2=DOWN), reconciling()):
         assert unfollowed.wait_to_confirm_failure(known) is None
 
@@ -70,27 +70,27 @@ def untouched():
         for one in known.observation.services
     )
     known = changed(known, observation=replace(known.observation, services=shown))
-    return known.without(Knowledge.image_gone)
+    return known.without(LoopContext.image_gone)
 
 
 @rows(
     "known, event",
     {
-        "its version fails": (FAILING, Condemned("r-1", "a new voter is not responding")),
+        "its version fails": (FAILING, FailureDetected("r-1", "a new voter is not responding")),
         "its locks run out": (EXPIRING, Expiring("r-1", RUN_OUT)),
         "it can be withdrawn": (untouched(), Expiring("r-1", RUN_OUT)),
-        "maintenance": (URGENT, Condemned("r-1", RETIRES, urgent=True, blameless=True)),
+        "maintenance": (URGENT, FailureDetected("r-1", RETIRES, urgent=True, blameless=True)),
     },
 )
 def test_a_hold_is_ended(known, event):
     after = changed(known, notes={"hold_ends_because": event.why})
-    assert unfollowed.end_hold(known) == Plan(after, change=event)
+    assert unfollowed.end_hold(known) == DutyResult(after, change=event)
 
 
 @rows(
     "known",
     {
-        "no cause": holding().without(Knowledge.second_observation),
+        "no cause": holding().without(LoopContext.second_observation),
         "one lost reply": changed(FAILING, second_observation=URGENT.observation),
         "the locks were renewed": changed(EXPIRING, second_observation=URGENT.observation),
         "an event": changed(URGENT, invocation={"is_scheduled": False}),
@@ -114,25 +114,27 @@ def test_a_mixed_hold_is_judged_although_each_service_runs_a_good_version():
 
 
 GOES_BACK = f"Deployment r-1 was held, and is now rolling back because {RETIRES}."
-IS_HELD = f"Deployment r-1 is held: it is late. Next: {HELD.ways_out()}."
+IS_HELD = f"Deployment r-1 is held: it is late. Next: {HELD.explain_hold_options()}."
 
 
 def test_a_held_rollback_only_needs_an_execution_again():
     known = changed(holding(RESTORING), urgent_maintenance=RETIRES)
     after = changed(known, notes={"hold_goes_back": True, "news": (GOES_BACK,)})
-    assert unfollowed.end_hold(known) == Plan(after)
+    assert unfollowed.end_hold(known) == DutyResult(after)
 
 
 CONDEMNED = replace(HELD, ended_by=EndedBy.CHECK)
-ENDING = changed(holding(), notes={"hold_ends_because": RETIRES}, applied=Applied(State(CONDEMNED)))
+ENDING = changed(
+    holding(), notes={"hold_ends_because": RETIRES}, applied=Applied(GuardState(CONDEMNED))
+)
 
 
 @rows(
     "applied, words",
     {
-        "rolled back": (Applied(State(RUNNING), rolls_back=True), GOES_BACK),
+        "rolled back": (Applied(GuardState(RUNNING), rolls_back=True), GOES_BACK),
         "withdrawn": (
-            Applied(State(HELD), withdrawn=("s0", "s1")),
+            Applied(GuardState(HELD), withdrawn=("s0", "s1")),
             "was withdrawn from s0 and s1 because AWS",
         ),
         "held as bad": (ENDING.applied, IS_HELD),
@@ -150,10 +152,10 @@ def test_what_has_become_of_a_hold_is_reported(applied, words):
         "it was not ended": {"notes": {"hold_ends_because": ""}},
         "nothing was saved": {"applied": None},
         "it had no record": {"observation": HEALTHY},
-        "the record is gone": {"applied": Applied(State())},
-        "it is as before": {"applied": Applied(State(HELD))},
+        "the record is gone": {"applied": Applied(GuardState())},
+        "it is as before": {"applied": Applied(GuardState(HELD))},
         "somebody has ended it": {
-            "applied": Applied(State(replace(CONDEMNED, status=Status.SUPERSEDED)))
+            "applied": Applied(GuardState(replace(CONDEMNED, status=RecordStatus.SUPERSEDED)))
         },
     },
 )
@@ -180,7 +182,7 @@ def alone(observation, **changes):
 )
 def test_an_orphan_is_ended(observation, needs_new_tasks):
     event = Orphaned("r-1", needs_new_tasks=needs_new_tasks)
-    assert unfollowed.end_orphan(alone(observation)) == Plan(alone(observation), change=event)
+    assert unfollowed.end_orphan(alone(observation)) == DutyResult(alone(observation), change=event)
 
 
 FROZEN = observed(ONE_NEW, replace(HELD, frozen=True))
@@ -197,34 +199,36 @@ FROZEN = observed(ONE_NEW, replace(HELD, frozen=True))
     },
 )
 def test_no_orphan_is_ended_or_reported(known):
-    assert unfollowed.end_orphan(changed(known, applied=Applied(State(HELD)))) == Plan(known)
+    assert unfollowed.end_orphan(changed(known, applied=Applied(GuardState(HELD)))) == DutyResult(
+        known
+    )
     assert unfollowed.report_orphan(known) is None
 
 
-@rows("newest", {"held": State(HELD), "deleted": State()})
+@rows("newest", {"held": GuardState(HELD), "deleted": GuardState()})
 def test_a_deployment_that_has_just_ended_is_no_orphan(newest):
     known = alone(DEPLOYING, newest_state=newest)
-    assert unfollowed.end_orphan(known) == Plan(changed(known, state=newest))
+    assert unfollowed.end_orphan(known) == DutyResult(changed(known, state=newest))
 
 
 @rows(
     "status, news",
     {
-        "held": (Status.HELD, (IS_HELD,)),
+        "held": (RecordStatus.HELD, (IS_HELD,)),
         "rolled back": (
-            Status.ROLLING_BACK,
+            RecordStatus.ROLLING_BACK,
             (
                 "Deployment r-1 is rolling back because its Step Functions execution "
                 "ended unexpectedly.",
             ),
         ),
-        "succeeded": (Status.SUCCEEDED, ()),
+        "succeeded": (RecordStatus.SUCCEEDED, ()),
     },
 )
 def test_an_orphan_is_reported_unless_it_has_ended_well(status, news):
-    state = State(replace(HELD, status=status))
+    state = GuardState(replace(HELD, status=status))
     known = reconciling(applied=Applied(state))
-    assert unfollowed.report_orphan(known) == Plan(
+    assert unfollowed.report_orphan(known) == DutyResult(
         changed(known, state=state, notes={"news": news})
     )
 
@@ -235,7 +239,7 @@ TURNED = services("new1 > good2 | good0 | good0")
 
 
 def after_record(targets, deployment):
-    return with_state(NEW, record=record(targets, id=deployment, status=Status.SUPERSEDED))
+    return with_state(NEW, record=record(targets, id=deployment, status=RecordStatus.SUPERSEDED))
 
 
 @rows(
@@ -249,13 +253,15 @@ def after_record(targets, deployment):
             NEW, last_deploy=replace(FOLLOWER, stopped=None), invocation=SCHEDULED, now=60
         ),
         "a freeze has ended": alone(
-            observed("good0 > new1", record(status=Status.HELD, held_at=("new1",), frozen=True))
+            observed(
+                "good0 > new1", record(status=RecordStatus.HELD, held_at=("new1",), frozen=True)
+            )
         ),
         "a hold goes back": alone(
             URGENT.observation, notes={"hold_goes_back": True}, services=TURNED
         ),
         "an orphan goes back": alone(DEPLOYING, services=TURNED),
-        "its record is gone": alone(DEPLOYING, services=TURNED, state=State()),
+        "its record is gone": alone(DEPLOYING, services=TURNED, state=GuardState()),
     },
 )
 def test_a_follower_is_started(known):
@@ -263,7 +269,7 @@ def test_a_follower_is_started(known):
     start = StartExecution(
         Machine.DEPLOY, known.last_deploy.name, "follow", request, why="ECS is deploying s0."
     )
-    assert unfollowed.start_following(known) == Plan(known, [start])
+    assert unfollowed.start_following(known) == DutyResult(known, [start])
 
 
 @rows(
@@ -272,7 +278,7 @@ def test_a_follower_is_started(known):
         "no deployment": reconciling(),
         "a hold": reconciling(URGENT.observation),
         "a freeze": reconciling(replace(FROZEN, frozen="It is Friday")),
-        "an orphan is held": alone(DEPLOYING, state=State(HELD)),
+        "an orphan is held": alone(DEPLOYING, state=GuardState(HELD)),
         "an orphan is back": alone(DEPLOYING, services=HEALTHY.services),
         "an event repeats none": alone(NEW, last_deploy=FOLLOWER),
         "the last has just failed": alone(NEW, last_deploy=FOLLOWER, invocation=SCHEDULED, now=999),

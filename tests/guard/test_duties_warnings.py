@@ -7,13 +7,13 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.execution_state import SavedSnapshot
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.messages.headlines import Event, Headline
-from quorumshift.domain.rules import Due, DueNode, Rule
+from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
 from quorumshift.guard.decisions.duties import warnings
 from quorumshift.guard.model.actions import AddEvidence
-from quorumshift.guard.model.memory import Bake, Loading
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.notifications import Waits
-from quorumshift.guard.model.plan import Plan, Then
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.poll_state import Bake, Loading
+from quorumshift.guard.model.state import GuardState
 from tests.guard.knowledge import (
     ALL_NEW,
     BEGUN,
@@ -46,9 +46,9 @@ def test_an_approval_is_stored_before_it_is_asked_for():
         Waits("r-1", Headline(Event.APPROVAL, "waits for your approval"), text, TRAFFIC),
     ]
     asked = changed(known, poll={"checks": (question,)}, memory={"notified": (TRAFFIC.name,)})
-    assert warnings.ask_for_approval(known) == Plan(asked, actions)
+    assert warnings.ask_for_approval(known) == DutyResult(asked, actions)
     assert warnings.ask_for_approval(asked).actions == actions[:1]
-    assert warnings.ask_for_approval(changed(known, pause=0)) is None
+    assert warnings.ask_for_approval(changed(known, next_round_seconds=0)) is None
     assert warnings.ask_for_approval(polling()) is None
 
 
@@ -84,8 +84,8 @@ def test_a_missing_snapshot_is_reported(invocation):
     "known",
     {
         "none holds": polling(),
-        "between two steps": changed(FROZEN, pause=0),
-        "no record": changed(FROZEN, decision={"state": State()}),
+        "between two steps": changed(FROZEN, next_round_seconds=0),
+        "no record": changed(FROZEN, decision={"state": GuardState()}),
         "the second snapshot is next": changed(
             LACKING, invocation={"snapshot": SavedSnapshot("s3://a")}
         ),
@@ -95,7 +95,7 @@ def test_no_gate_is_reported(known):
     assert warnings.warn_of_gate(known) is None
 
 
-BY_TOOL = polling(observed(BEGUN, record("new1 new2", foreign=True)), memory={"left": 2})
+BY_TOOL = polling(observed(BEGUN, record("new1 new2", started_externally=True)), memory={"left": 2})
 """Its first service was updated at second 100."""
 ONE_DONE = {"checked": ("a",)}
 
@@ -128,18 +128,22 @@ def test_the_announcement_says_how_much_is_left_and_the_next_tool_follows():
     plan = warnings.warn_of_tool_timeout(BY_TOOL)
     assert "Terraform, it may time out in 5 minutes, and 2 nodes are still waiting" in sent(plan)
     assert plan.actions[0].headline.event == "delayed"
-    assert plan.then is Then.SAME_DUTY
+    assert plan.then is LoopControl.SAME_DUTY
 
 
 @rows(
     "changes",
     {
-        "our own deployment": {"decision": {"state": State(RUNNING)}},
-        "no record": {"decision": {"state": State()}},
-        "no target yet": {"decision": {"state": State(record("", foreign=True))}},
+        "our own deployment": {"decision": {"state": GuardState(RUNNING)}},
+        "no record": {"decision": {"state": GuardState()}},
+        "no target yet": {"decision": {"state": GuardState(record("", started_externally=True))}},
         "no node is left": {"memory": {"left": 0}},
-        "a rollback": {"decision": {"state": State(record(foreign=True, ungated=True))}},
-        "between two steps": {"pause": 0},
+        "a rollback": {
+            "decision": {
+                "state": GuardState(record(started_externally=True, ignores_alarms_and_freeze=True))
+            }
+        },
+        "between two steps": {"next_round_seconds": 0},
     },
 )
 def test_no_timeout_is_announced(changes):
@@ -179,7 +183,7 @@ def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end
         "it is young": {"memory": {"down_since": 956}},
         "a node was just released": {"poll": {"steps": (done(StepKind.RELEASE, 956),)}},
         "unlocked": {"observation": with_state(BLOCKED.observation, unlock=UNLOCK)},
-        "between two steps": {"pause": 0},
+        "between two steps": {"next_round_seconds": 0},
         "no advice": {"observation": DEPLOYING},
         "no managed node is left": {"memory": {"left": 0}, "limits": {"managed": True}},
         "the last tasks start": {"memory": {"left": 0}, "observation": STARTING},
@@ -193,7 +197,7 @@ LATE = polling(memory={"progress_at": 100}, poll={"waits_for": "It is full."})
 LOADS = {"loading": Loading("n2", 999), "awaited_since": 100}
 NEEDED = {
     "observation": observed(BEGUN, RUNNING, n1=says(needed="has the only copy")),
-    "poll": {"due": (DueNode("n1", Due.OUTDATED, Rule.QUORUM_NEEDS_IT),)},
+    "poll": {"due": (DueNode("n1", ReplacementReason.OUTDATED, Rule.QUORUM_NEEDS_IT),)},
 }
 
 
@@ -203,7 +207,7 @@ NEEDED = {
         "no rule": ({}, "waits", "It is full. The deployment has been blocked for 15 minutes."),
         "a rule": ({"poll": {"rule": Rule.NO_ROOM}}, "waits", "by the no-room rule for"),
         "a failed step": (
-            {"pause": 1},
+            {"next_round_seconds": 1},
             "waits",
             "Next: fix the problem that is blocking the deployment.",
         ),
@@ -238,7 +242,7 @@ def test_a_node_that_loads_for_long_is_reported():
     "changes",
     {
         "in time": {"memory": {"progress_at": 101}},
-        "a step was taken": {"pause": 0},
+        "a step was taken": {"next_round_seconds": 0},
         "it loads in time": {"memory": LOADS | {"awaited_since": 101}},
         "it has stopped loading": {"memory": LOADS | {"loading": Loading("n2", 100)}},
         "an outage": {"memory": {"down_since": 990}},

@@ -8,7 +8,7 @@ from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.domain.request.provenance import PIN_LABEL
 from quorumshift.guard.model.services import ServiceState
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.other_nodes import OtherNodes
 from tests.sample import DIGEST
 
@@ -38,7 +38,7 @@ def others(edit, *each):
         ServiceState({"serviceName": node, "deployments": [primary | {"taskDefinition": node}]})
         for node in NODES
     ]
-    return OtherNodes(lambda _: definitions, State(), services, definition("node-1", **edit))
+    return OtherNodes(lambda _: definitions, GuardState(), services, definition("node-1", **edit))
 
 
 def second(nodes):

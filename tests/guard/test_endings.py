@@ -8,8 +8,8 @@ from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE, ways_out
 from quorumshift.guard.decisions import endings, verdict
 from quorumshift.guard.decisions.endings import Left
-from quorumshift.guard.model.events import Condemned, Expiring, Orphaned, Stopped, Stuck
-from quorumshift.guard.model.record import Status, id_for
+from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned, Stopped, Stuck
+from quorumshift.guard.model.record import RecordStatus, id_for
 from tests.guard.knowledge import ARN, ENDED, HELD, RUNNING, RUNS, execution_data, polling, rows
 from tests.guard.situations import record
 
@@ -21,7 +21,7 @@ def failure(name="Bug"):
 
 
 def ended(error, cause="why", **changes):
-    poll = {"meaning": verdict.fault(error, cause), "health": "s1 is down."}
+    poll = {"assessment": verdict.fault(error, cause), "health": "s1 is down."}
     return polling(poll=poll, **changes).poll
 
 
@@ -32,9 +32,9 @@ def ended(error, cause="why", **changes):
         "held": (verdict.HELD, Stuck("r-1", "why")),
         "frozen": (verdict.FROZEN, Stuck("r-1", "why", frozen=True)),
         "overdue": (verdict.OVERDUE, Stuck("r-1", "why", overdue=True)),
-        "a task": ("VoterCrashed", Condemned("r-1", "why")),
-        "an alarm": ("AlarmRang", Condemned("r-1", "why", of_cluster=True)),
-        "no evidence": ("", Condemned("r-1", "why", blameless=True)),
+        "a task": ("VoterCrashed", FailureDetected("r-1", "why")),
+        "an alarm": ("AlarmRang", FailureDetected("r-1", "why", of_cluster=True)),
+        "no evidence": ("", FailureDetected("r-1", "why", blameless=True)),
     },
 )
 def test_the_error_of_the_last_poll_decides_between_hold_and_rollback(error, event):
@@ -50,12 +50,12 @@ def test_the_error_of_the_last_poll_decides_between_hold_and_rollback(error, eve
 )
 def test_a_failure_of_the_guard_rolls_back_without_blame(keys, last, why):
     event = endings.event_after_polls(execution_data(**BEGAN, **keys), last)
-    assert event == Condemned("r-1", why, blameless=True)
+    assert event == FailureDetected("r-1", why, blameless=True)
 
 
 def test_a_rollback_goes_on_while_its_poll_finds_no_danger():
     assert endings.end_of_rollback(polling().poll) is None
-    assert endings.end_of_rollback(polling(poll={"meaning": None}).poll) is None
+    assert endings.end_of_rollback(polling(poll={"assessment": None}).poll) is None
 
 
 RESTART = record(restarts="s0", ended_by=EndedBy.CHECK, message="it crashed.")
@@ -121,11 +121,11 @@ def test_a_failed_execution_without_a_record_ends_only_what_nobody_follows(keys,
 
 def test_a_failed_execution_blames_the_version_only_if_a_poll_has():
     event = endings.event_after_failure(execution_data(**failure()))
-    assert event == Condemned(id_for(ARN), "it broke", blameless=True)
+    assert event == FailureDetected(id_for(ARN), "it broke", blameless=True)
     event = endings.event_after_failure(
         execution_data(observation={"meaning": {"cause": "a crash"}})
     )
-    assert event == Condemned(id_for(ARN), "its Step Functions execution failed")
+    assert event == FailureDetected(id_for(ARN), "its Step Functions execution failed")
 
 
 @rows(
@@ -134,8 +134,8 @@ def test_a_failed_execution_blames_the_version_only_if_a_poll_has():
         "none": (None, Left.LOCKED),
         "another's": (replace(HELD, id="r-2"), Left.LOCKED),
         "held": (HELD, Left.HELD),
-        "rolling back": (record(status=Status.ROLLING_BACK), Left.ROLLING_BACK),
-        "succeeded": (record(status=Status.SUCCEEDED), Left.ENDED),
+        "rolling back": (record(status=RecordStatus.ROLLING_BACK), Left.ROLLING_BACK),
+        "succeeded": (record(status=RecordStatus.SUCCEEDED), Left.ENDED),
     },
 )
 def test_the_newest_record_says_how_a_deployment_was_left(newest, left):
@@ -150,8 +150,8 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
 @rows(
     "keys, held, managed, ways",
     {
-        "no advice": ({}, RESTART, False, RESTART.ways_out()),
-        "twins": (TWINS, HELD, False, HELD.ways_out(twins=True)),
+        "no advice": ({}, RESTART, False, RESTART.explain_hold_options()),
+        "twins": (TWINS, HELD, False, HELD.explain_hold_options(twins=True)),
         "twins and no record": (TWINS, None, False, ways_out(False, twins=True)),
         "a freeze and no record": (
             {"observation": {"meaning": {"error": verdict.FROZEN}}},
@@ -196,7 +196,7 @@ def test_the_way_out_of_a_hold_fits_its_cause(keys, held, managed, ways):
             1000,
             Orphaned("r-1", succeeded=True, preempted=True),
         ),
-        "rolling back": (record(status=Status.ROLLING_BACK), RUNS, 2000, None),
+        "rolling back": (record(status=RecordStatus.ROLLING_BACK), RUNS, 2000, None),
     },
 )
 def test_a_deployment_in_the_way_is_stopped_or_ended_as_an_orphan(other, owner, now, event):

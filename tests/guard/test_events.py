@@ -10,7 +10,7 @@ from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import (
     AtRest,
     Completed,
-    Condemned,
+    FailureDetected,
     Observed,
     Orphaned,
     Paused,
@@ -23,21 +23,21 @@ from quorumshift.guard.model.events import (
     Unwatched,
     Updated,
 )
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import MINOR, OneWay
+from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 from tests.guard.situations import each, record, situation, target, version
 from tests.guard.test_rules import facts
 from tests.guard.test_state import FAILED, state
 
-RUNNING, SUCCEEDED, ROLLING_BACK, ROLLED_BACK, HELD, SUPERSEDED = Status
-OBSERVED, CRASHED = Observed("r-1"), Condemned("r-1", "it crashed.")
+RUNNING, SUCCEEDED, ROLLING_BACK, ROLLED_BACK, HELD, SUPERSEDED = RecordStatus
+OBSERVED, CRASHED = Observed("r-1"), FailureDetected("r-1", "it crashed.")
 URGENT = replace(CRASHED, urgent=True)
 MIXED = "good0 new1 > new1"
-RESTORING = {"foreign": True, "ungated": True}
-AT_START = {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=True)}
-AT_END = {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=False)}
+RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
+AT_START = {"static": True, "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True)}
+AT_END = {"static": True, "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=False)}
 
 
 def outcome(last, event, text, pins="", **keys):
@@ -58,7 +58,11 @@ def on_hold(text="new1", **fields):
 
 
 def turned(targets="new1", **fields):
-    return record(targets, **{"status": ROLLING_BACK, "bad": ("new1",), "tried": "new1"} | fields)
+    return record(
+        targets,
+        **{"status": ROLLING_BACK, "failed_deployment_ids": ("new1",), "target_versions": "new1"}
+        | fields,
+    )
 
 
 # What its tasks show
@@ -66,10 +70,13 @@ def turned(targets="new1", **fields):
 
 def test_our_updates_are_noted():
     found = after(two("new1"), Updated("r-1", each(target, "- new2")), "good0 | good0")
-    assert (found.targets, found.back) == (each(target, "new1 new2"), {})
+    assert (found.targets, found.rollback_deployments) == (each(target, "new1 new2"), {})
     back = Updated("r-1", each(target, "- pin3"), back=True)
-    found = after(two(back="good0"), back, "good0 | good0")
-    assert (found.targets, found.back) == (each(target, "new1 new1"), each(target, "good0 pin3"))
+    found = after(two(rollback_deployments="good0"), back, "good0 | good0")
+    assert (found.targets, found.rollback_deployments) == (
+        each(target, "new1 new1"),
+        each(target, "good0 pin3"),
+    )
     assert found.before == {"s0": "arn/app:1", "s1": "arn/app:5"}
 
 
@@ -83,9 +90,13 @@ def test_our_last_deployment_of_a_pinned_revision_is_noted_at_once(known, sent):
     ("last", "text", "tried"),
     [
         (record(), "good0 > new1", version("new1", pulled=False)),
-        (record(tried="new1"), "good0 > new1", version("new1")),
-        (record(tried="new0"), "good0 > new1", version("new1", pulled=False)),
-        (replace(record(), tried={"s0": version("new1", pulled=False)}), MIXED, version("new1")),
+        (record(target_versions="new1"), "good0 > new1", version("new1")),
+        (record(target_versions="new0"), "good0 > new1", version("new1", pulled=False)),
+        (
+            replace(record(), target_versions={"s0": version("new1", pulled=False)}),
+            MIXED,
+            version("new1"),
+        ),
         (record(), "good0", None),
         (record(""), MIXED, None),
         (record(**RESTORING), MIXED, None),
@@ -93,13 +104,19 @@ def test_our_last_deployment_of_a_pinned_revision_is_noted_at_once(known, sent):
     ],
 )
 def test_it_remembers_what_its_targets_have_pulled(last, text, tried):
-    assert after(last, Unwatched(), text).tried.get("s0") == tried
+    assert after(last, Unwatched(), text).target_versions.get("s0") == tried
 
 
 def test_a_record_remembers_pulled_images_after_an_untargeted_service_and_for_a_late_target():
-    assert after(two("- new1"), Unwatched(), f"good0 | {MIXED}").tried == each(version, "- new1")
-    assert after(two(), OBSERVED, f"{MIXED} | {MIXED}").tried == each(version, "new1 new1")
-    assert after(two("new1"), OBSERVED, f"{MIXED} | {MIXED}").tried == each(version, "new1 new1")
+    assert after(two("- new1"), Unwatched(), f"good0 | {MIXED}").target_versions == each(
+        version, "- new1"
+    )
+    assert after(two(), OBSERVED, f"{MIXED} | {MIXED}").target_versions == each(
+        version, "new1 new1"
+    )
+    assert after(two("new1"), OBSERVED, f"{MIXED} | {MIXED}").target_versions == each(
+        version, "new1 new1"
+    )
 
 
 @pytest.mark.parametrize(
@@ -120,7 +137,7 @@ def test_a_record_remembers_pulled_images_after_an_untargeted_service_and_for_a_
 )
 def test_a_record_remembers_whether_its_upgrade_is_irreversible(last, text, keys, final, converted):
     found = after(last, Unwatched(), text, **keys)
-    assert (found.mark.irreversible, found.converted) == (final, converted)
+    assert (found.metadata.irreversible, found.converted) == (final, converted)
 
 
 def test_a_disk_that_ends_with_its_task_is_not_converted():
@@ -139,22 +156,24 @@ def test_a_disk_that_ends_with_its_task_is_not_converted():
 def test_a_service_that_is_updated_late_is_taken_in_unless_it_is_bad():
     text = "good0 > new1 | good0 > new2"
     assert after(two("new1"), OBSERVED, text).targets == each(target, "new1 new2")
-    assert after(two("new1", foreign=True), OBSERVED, text).status is RUNNING
-    assert after(two("new1", bad=("new2",)), OBSERVED, text).targets == each(target, "new1")
+    assert after(two("new1", started_externally=True), OBSERVED, text).status is RUNNING
+    assert after(two("new1", failed_deployment_ids=("new2",)), OBSERVED, text).targets == each(
+        target, "new1"
+    )
     assert after(two(""), OBSERVED, text).targets == each(target, "new1 new2")
 
 
 @pytest.mark.parametrize(
     ("last", "text", "by"),
     [
-        (two("", foreign=True), "good0 > new1 | good0 > new2", "new1"),
-        (two("", foreign=True), "good0 | good0", ""),
+        (two("", started_externally=True), "good0 > new1 | good0 > new2", "new1"),
+        (two("", started_externally=True), "good0 | good0", ""),
         (two("good1", restarts="s0"), "good0 > good1 | good0 > new2 | good0 > fix3", "new2"),
         (two("good1", restarts="s0"), "good0 > good1 | good0", ""),
         (two(), "good0 > new1 | good0 > fix2", "fix2"),
         (two("- new1"), "good0 | good0 > fix2", "fix2"),
         (record("good1"), "good0 > good2", "good2"),
-        (record("copy1", tried="copy1"), "good0 > good2", "good2"),
+        (record("copy1", target_versions="copy1"), "good0 > good2", "good2"),
         (record(), "good0 > fix1", ""),  # ECS may not show ours yet
         (on_hold(), "good0 > fix2", ""),
     ],
@@ -181,9 +200,15 @@ def test_another_deployment_supersedes_it(last, text, by):
         ),
         (record("fix2"), OBSERVED, "new1 fix2 > new1", {}, "requested by ECS or a user"),
         (record(), OBSERVED, "good0 > good2", {}, "requested by ECS or a user"),
-        (record("moved1", tried="moved1"), OBSERVED, "good2", {}, "requested by ECS or a user"),
         (
-            record("copy1", tried="copy1"),
+            record("moved1", target_versions="moved1"),
+            OBSERVED,
+            "good2",
+            {},
+            "requested by ECS or a user",
+        ),
+        (
+            record("copy1", target_versions="copy1"),
             OBSERVED,
             "copy1 > good2",
             {"given_up": ["copy1"]},
@@ -209,17 +234,25 @@ def test_a_fix_after_ecs_gave_up_is_no_rollback_nor_is_a_deployment_of_the_same_
         (turned(), "good0 > fix2", True),
         (turned(""), "good0 > fix2", False),
         (turned(), "good0 > fix1", False),
-        (turned(bad=("fix2",)), "good0 > fix2", False),
+        (turned(failed_deployment_ids=("fix2",)), "good0 > fix2", False),
         (turned(), "new1 > good2", False),
-        (turned(back="good0"), "new1 > copy2", False),
-        (turned(back="fix2", before={"s0": "arn/app:3"}), "good0 > fix2", False),
-        (turned(back="fix2"), "good0 > fix2", True),  # it had only looked like the good one
-        (turned(tried="moved1"), "good0 > good2", False),  # its tag may name either
+        (turned(rollback_deployments="good0"), "new1 > copy2", False),
+        (turned(rollback_deployments="fix2", before={"s0": "arn/app:3"}), "good0 > fix2", False),
+        (
+            turned(rollback_deployments="fix2"),
+            "good0 > fix2",
+            True,
+        ),  # it had only looked like the good one
+        (turned(target_versions="moved1"), "good0 > good2", False),  # its tag may name either
         (turned(), "good0 > new2", False),  # the tool has come to this service
-        (turned(back="good2"), "good2 new3 > new3", False),
-        (turned(back="good2"), "good2 newer3 > newer3", True),  # a fix under the same tag
-        (turned(back="good2", tried=""), "good2 new3 > new3", True),
-        (turned(back="good2"), "good2 newer2 > newer2", False),
+        (turned(rollback_deployments="good2"), "good2 new3 > new3", False),
+        (
+            turned(rollback_deployments="good2"),
+            "good2 newer3 > newer3",
+            True,
+        ),  # a fix under the same tag
+        (turned(rollback_deployments="good2", target_versions=""), "good2 new3 > new3", True),
+        (turned(rollback_deployments="good2"), "good2 newer2 > newer2", False),
     ],
 )
 def test_only_another_version_supersedes_a_rollback(last, text, supersedes):
@@ -231,9 +264,9 @@ def test_deploying_the_tag_of_the_pinned_revision_supersedes_a_rollback():
 
 
 def test_it_notes_which_services_are_back():
-    last = two(status=ROLLING_BACK, back="- good2", bad=("new1",))
+    last = two(status=ROLLING_BACK, rollback_deployments="- good2", failed_deployment_ids=("new1",))
     found = after(last, OBSERVED, f"new1 > good0 | {MIXED}")
-    assert found.back == each(target, "good0 good2")
+    assert found.rollback_deployments == each(target, "good0 good2")
 
 
 # Roll back, or hold
@@ -243,14 +276,14 @@ def test_it_notes_which_services_are_back():
     ("last", "event", "text", "others", "status"),
     [
         (record(), CRASHED, MIXED, False, ROLLING_BACK),
-        (record(foreign=True), CRASHED, MIXED, None, HELD),
-        (record(foreign=True), URGENT, MIXED, None, ROLLING_BACK),
-        (record(foreign=True), URGENT, MIXED, False, HELD),
-        (record(ungated=True), CRASHED, MIXED, True, ROLLING_BACK),
-        (record(ungated=True), URGENT, MIXED, True, ROLLING_BACK),
+        (record(started_externally=True), CRASHED, MIXED, None, HELD),
+        (record(started_externally=True), URGENT, MIXED, None, ROLLING_BACK),
+        (record(started_externally=True), URGENT, MIXED, False, HELD),
+        (record(ignores_alarms_and_freeze=True), CRASHED, MIXED, True, ROLLING_BACK),
+        (record(ignores_alarms_and_freeze=True), URGENT, MIXED, True, ROLLING_BACK),
         (record("good2", **RESTORING), URGENT, "new1 > good2", True, HELD),
-        (turned(ungated=True), CRASHED, MIXED, False, ROLLING_BACK),
-        (turned(foreign=True), CRASHED, MIXED, True, ROLLING_BACK),
+        (turned(ignores_alarms_and_freeze=True), CRASHED, MIXED, False, ROLLING_BACK),
+        (turned(started_externally=True), CRASHED, MIXED, True, ROLLING_BACK),
         (on_hold(), CRASHED, MIXED, True, HELD),
         (on_hold(), URGENT, "good0 > fix2", True, HELD),
         (record(), CRASHED, "good0 > fix2", True, SUPERSEDED),
@@ -286,25 +319,47 @@ def test_the_record_says_who_has_ended_it_and_why():
 
 
 def test_the_owners_own_way_back_is_believed_and_not_replaced():
-    last = two(status=ROLLING_BACK, foreign=True, bad=("new1",), tried="moved1", back="- - good0")
+    last = two(
+        status=ROLLING_BACK,
+        started_externally=True,
+        failed_deployment_ids=("new1",),
+        target_versions="moved1",
+        rollback_deployments="- - good0",
+    )
     found = outcome(last, CRASHED, f"moved1 > good2 | {MIXED} | good0")
-    assert (found.state.record.back, found.rolls_back) == (each(target, "good2 - good0"), False)
+    assert (found.state.record.rollback_deployments, found.rolls_back) == (
+        each(target, "good2 - good0"),
+        False,
+    )
     assert after(last, CRASHED, MIXED, image_gone="it is gone").status is HELD
 
 
 def test_a_rollback_marks_what_must_get_no_other_node():
-    last = two("new1 good2", tried="new1", back="good0 good2", bad=("new0",), image_gone=True)
+    last = two(
+        "new1 good2",
+        target_versions="new1",
+        rollback_deployments="good0 good2",
+        failed_deployment_ids=("new0",),
+        image_gone=True,
+    )
     found = outcome(last, Straggling("r-1"), "good0 > new1 | good2")
     assert not found.rolls_back
     found = outcome(last, Stopped("r-1"), "good0 > new1 | good2 | pin1 > newpin3", pins="- - pin1")
-    assert found.state.record.bad == ("new0", "new1", "newpin3")
-    assert (found.state.record.back, found.state.pins) == (each(target, "- good2"), {})
+    assert found.state.record.failed_deployment_ids == ("new0", "new1", "newpin3")
+    assert (found.state.record.rollback_deployments, found.state.pins) == (
+        each(target, "- good2"),
+        {},
+    )
     assert not found.state.record.image_gone
 
 
 def test_a_version_that_is_only_deployed_again_is_bad_too():
-    assert after(record("good1"), CRASHED, "good0 good1 > good1").bad == ("good1",)
-    assert after(two("new1 good1"), CRASHED, f"{MIXED} | good0 good1 > good1").bad == ("new1",)
+    assert after(record("good1"), CRASHED, "good0 good1 > good1").failed_deployment_ids == (
+        "good1",
+    )
+    assert after(
+        two("new1 good1"), CRASHED, f"{MIXED} | good0 good1 > good1"
+    ).failed_deployment_ids == ("new1",)
 
 
 @pytest.mark.parametrize(
@@ -342,27 +397,32 @@ def test_a_stop_for_another_deployment_is_never_refused():
     [
         (two(), "good0 > new1 | good0 > fix2", False, ("fix2", "new1")),
         (two(), "good0 > new1 | good0 > fix2", True, ()),
-        (two(bad=("new1",)), "good0 > new1 | good0 > fix2", True, ("new1",)),
+        (two(failed_deployment_ids=("new1",)), "good0 > new1 | good0 > fix2", True, ("new1",)),
         (two("good1 new2"), "good0 good1 > good1 | new2", False, ("good1",)),
         (two("good1", **RESTORING), "new0 > good1 | good0", False, ()),
     ],
 )
 def test_a_hold_marks_the_unfinished_deployments_as_bad(last, text, frozen, bad):
     found = after(last, Stuck("r-1", "why", frozen=frozen), text)
-    assert (found.status, found.message, found.frozen, found.bad) == (HELD, "why", frozen, bad)
+    assert (found.status, found.message, found.frozen, found.failed_deployment_ids) == (
+        HELD,
+        "why",
+        frozen,
+        bad,
+    )
     assert not after(record(), Stuck("r-1", "why"), MIXED).frozen
-    assert not after(record(foreign=True), CRASHED, MIXED).frozen
+    assert not after(record(started_externally=True), CRASHED, MIXED).frozen
 
 
 def test_bad_deployments_are_sorted_so_that_equal_holds_are_stored_identically():
     names = [f"new{n}" for n in range(1, 10)]
     text = " | ".join(f"good0 > {one}" for one in names)
-    assert after(record(), Stuck("r-1", "why"), text).bad == tuple(names)
+    assert after(record(), Stuck("r-1", "why"), text).failed_deployment_ids == tuple(names)
 
 
 @pytest.mark.parametrize("event", [Completed("r-1"), Stuck("r-1", "why"), Orphaned("r-1")])
 def test_what_has_ended_stays_so(event):
-    last = on_hold(tried="new1", edits=("image",))
+    last = on_hold(target_versions="new1", edits=("image",))
     assert after(last, event, MIXED) == last
 
 
@@ -398,8 +458,8 @@ def test_the_rollback_that_ecs_began_for_it_is_left_to_a_later_execution():
 )
 def test_a_hold_without_evidence_advises_to_resume(event):
     found = after(record(), event, MIXED)
-    assert (found.status, found.way_out()) == (HELD, "quorumshift resume")
-    assert found.ways_out().startswith("run `quorumshift resume`")
+    assert (found.status, found.suggest_hold_command()) == (HELD, "quorumshift resume")
+    assert found.explain_hold_options().startswith("run `quorumshift resume`")
 
 
 def test_a_deadline_does_not_hold_what_somebody_has_just_stopped():
@@ -423,9 +483,14 @@ def test_an_alarm_does_not_bring_a_failing_version_back(watch, of_cluster, statu
 @pytest.mark.parametrize(
     ("last", "event", "text", "fails"),
     [
-        (record("good1", foreign=True), CRASHED, "good0 good1:failed > good1", True),
-        (record("good1", foreign=True, unfit="twins"), CRASHED, "good0 good1 > good1", False),
-        (record(foreign=True), CRASHED, MIXED, False),
+        (record("good1", started_externally=True), CRASHED, "good0 good1:failed > good1", True),
+        (
+            record("good1", started_externally=True, unguardable_reason="twins"),
+            CRASHED,
+            "good0 good1 > good1",
+            False,
+        ),
+        (record(started_externally=True), CRASHED, MIXED, False),
         (turned(), Stuck("r-1", "why"), "good2:failed", True),
         (turned(), Stuck("r-1", "why"), MIXED, False),
         (record("good1"), Stuck("r-1", "why"), "good1", False),
@@ -515,7 +580,7 @@ def test_the_watch_follows_every_ending(last, before, text, watch):
 
 
 def test_a_pinned_version_that_has_become_good_is_ours():
-    found = outcome(record("pin1", foreign=True), Completed("r-1"), "pin1")
+    found = outcome(record("pin1", started_externally=True), Completed("r-1"), "pin1")
     assert found.state.pins == each(target, "pin1")
 
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from quorumshift.domain.errors import Transient
 from quorumshift.guard.aws.action_log import OF_COMMANDS, ActionLog
 from quorumshift.guard.aws.store import Store
-from quorumshift.guard.decisions.duties.idle import share_observation
+from quorumshift.guard.decisions.duties.reconciler import share_observation
 from quorumshift.guard.decisions.results import after_action
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Bootstrap, ForgetBootstrap

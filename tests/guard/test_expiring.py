@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import Expiring, Stopped, Updated
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.situations import each, services, situation, target, version, with_deployment
 from tests.guard.test_events import HELD, ROLLING_BACK, RUNNING, SUCCEEDED, two
@@ -19,7 +19,7 @@ HOLD = {"status": HELD, "held_at": ("new1", "new1")}
 def expired(last, text=HALF, *, completed="good0", unlock=None, **keys):
     at = situation(text, **keys)
     shown = [with_deployment(one, completed, rolloutState="COMPLETED") for one in at.services]
-    known = replace(State.of(last), unlock=unlock)
+    known = replace(GuardState.of(last), unlock=unlock)
     return advance(known, Expiring("r-1", "the locks run out"), replace(at, services=shown))
 
 
@@ -27,7 +27,7 @@ CASES = {
     "it waits": (two(), HALF, {}, HELD, ("s1",)),
     "overdue": (two(**HOLD, overdue=True), HALF, {}, HELD, ("s1",)),
     "frozen": (two(**HOLD, frozen=True), HALF, {}, HELD, ("s1",)),
-    "bad": (two(**HOLD, foreign=True), HALF, {}, ROLLING_BACK, ()),
+    "bad": (two(**HOLD, started_externally=True), HALF, {}, ROLLING_BACK, ()),
     "both versions": (two(), MIXED, {}, ROLLING_BACK, ()),
     "both versions in one of two": (
         two(),

@@ -7,8 +7,8 @@ import pytest
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import Observed, Orphaned, Updated
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState
 from tests.guard.situations import (
     each,
     record,
@@ -20,25 +20,25 @@ from tests.guard.situations import (
 )
 from tests.guard.test_events import MIXED, OBSERVED, RESTORING, after, outcome, turned, two
 
-IN_OUTAGE = {"tried": "good1", "foreign": True, "old_version_was_down": True}
+IN_OUTAGE = {"target_versions": "good1", "started_externally": True, "old_version_was_down": True}
 
 
 def test_a_poll_records_an_outage_an_unfit_service_and_the_edits():
     event = Observed("r-1", unfit="it surges", old_version_is_down=True)
     updated = after(record(), event, MIXED)
-    assert (updated.old_version_was_down, updated.unfit) == (True, "it surges")
+    assert (updated.old_version_was_down, updated.unguardable_reason) == (True, "it surges")
     assert updated.edits == ("image",)
 
 
 @pytest.mark.parametrize(
     ("fields", "second", "status"),
     [
-        ({}, "fix2", Status.RUNNING),
-        (RESTORING, "fix2", Status.SUPERSEDED),
-        (IN_OUTAGE, "fix2", Status.SUPERSEDED),
-        (IN_OUTAGE, "good2", Status.RUNNING),
-        (IN_OUTAGE | {"status": Status.ROLLING_BACK}, "fix2", Status.SUPERSEDED),
-        (IN_OUTAGE | {"status": Status.ROLLING_BACK}, "good2", Status.ROLLING_BACK),
+        ({}, "fix2", RecordStatus.RUNNING),
+        (RESTORING, "fix2", RecordStatus.SUPERSEDED),
+        (IN_OUTAGE, "fix2", RecordStatus.SUPERSEDED),
+        (IN_OUTAGE, "good2", RecordStatus.RUNNING),
+        (IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK}, "fix2", RecordStatus.SUPERSEDED),
+        (IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK}, "good2", RecordStatus.ROLLING_BACK),
     ],
 )
 def test_a_fix_supersedes_a_rollback_or_a_restart_in_an_outage(fields, second, status):
@@ -57,21 +57,25 @@ def test_a_fix_supersedes_a_rollback_or_a_restart_in_an_outage(fields, second, s
 )
 def test_a_serial_revert_becomes_a_rollback_at_its_last_service(text, foreign, rolls_back):
     running = two(
-        "good2 new1", tried="good2 new1", unproven=("new1",), foreign=foreign, paused="kim"
+        "good2 new1",
+        target_versions="good2 new1",
+        leftover_deployment_ids=("new1",),
+        started_externally=foreign,
+        paused="kim",
     )
     updated = after(running, OBSERVED, text)
-    assert (updated.status, updated.rolls_back) == (Status.RUNNING, rolls_back)
+    assert (updated.status, updated.rolls_back) == (RecordStatus.RUNNING, rolls_back)
     assert updated.paused == ("" if rolls_back else "kim")
 
 
 def test_a_leftover_that_ecs_rolls_back_is_not_adopted():
-    running = two("fix2 new1", unproven=("new1",), foreign=True)
-    assert after(running, OBSERVED, "fix2 | good0 new1 > good0").status is Status.ROLLING_BACK
+    running = two("fix2 new1", leftover_deployment_ids=("new1",), started_externally=True)
+    assert after(running, OBSERVED, "fix2 | good0 new1 > good0").status is RecordStatus.ROLLING_BACK
 
 
 @pytest.mark.parametrize(("second", "judged"), [("good2", ["s0"]), ("moved2", ["s0", "s1"])])
 def test_a_fix_is_not_judged_by_the_rollback_that_it_took_over(second, judged):
-    running = two(f"fix3 {second}", back=f"- {second}")
+    running = two(f"fix3 {second}", rollback_deployments=f"- {second}")
     assert list(running.judged_targets(services(f"fix3 | {second}"))) == judged
 
 
@@ -89,12 +93,14 @@ def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
     [
         ({}, {"platformVersion": "1.4.0"}, True),
         ({}, {}, False),
-        ({"back": ""}, {"platformVersion": "1.4.0"}, False),
+        ({"rollback_deployments": ""}, {"platformVersion": "1.4.0"}, False),
         ({"ended_by": EndedBy.ENGINE}, {"platformVersion": "1.4.0"}, False),
     ],
 )
 def test_a_stop_that_only_restored_the_revision_is_completed(fields, settings, is_resent):
-    stopped = turned(**{"ended_by": EndedBy.REQUEST, "back": "good2"} | fields)
+    stopped = turned(**{"ended_by": EndedBy.REQUEST, "rollback_deployments": "good2"} | fields)
     shown = (with_deployment(service("new1 > good2"), "good2", **settings), service("good0", "s1"))
-    result = advance(State.of(stopped), Orphaned("r-1"), replace(situation(MIXED), services=shown))
+    result = advance(
+        GuardState.of(stopped), Orphaned("r-1"), replace(situation(MIXED), services=shown)
+    )
     assert result.rolls_back is is_resent

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.guard.decisions.identity import identity_of, recognised
 from quorumshift.guard.model.journals import Identity
 from tests.domain.handover.model.worlds import ETCD
@@ -12,7 +12,7 @@ from tests.guard.observations import DOWN, LEARNS, observation, says
 
 THREE, MEMBERS = "good0 | good0 | good0", ("id-n0", "id-n1", "id-n2")
 KNOWN = Identity("c-1", MEMBERS, (0, 100))
-DECLARED = {"cluster": {"membership": Membership.DECLARED}}
+DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
 BY_TERM = {"can": replace(ETCD, index_restarts_each_term=True)}
 
 
@@ -29,7 +29,7 @@ def test_a_healthy_cluster_has_an_id_its_voters_and_the_length_of_its_log():
     "keys",
     [
         {"n2": DOWN},
-        {"cluster": {"membership": Membership.UNKNOWN}},
+        {"cluster": {"membership": MemberListSource.UNKNOWN}},
         {"cluster": {"unsupported": ("It is odd.",)}},
         DECLARED,
     ],

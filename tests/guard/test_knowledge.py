@@ -4,27 +4,31 @@ from dataclasses import astuple
 
 import pytest
 
-from quorumshift.guard.model.knowledge import Invocation, Knowledge, Notes, Unread
+from quorumshift.guard.model.loop_context import InputNotLoaded, Invocation, LoopContext, Notes
 from tests.guard.knowledge import IDENTITY, polling, reconciling
 
 
 def test_a_reading_that_is_absent_says_its_name():
-    with pytest.raises(Unread, match="identity") as raised:
+    with pytest.raises(InputNotLoaded, match="identity") as raised:
         _ = reconciling().identity
     assert raised.value.name == "identity"
     assert reconciling(identity=None).identity is None
 
 
 def test_a_round_keeps_only_the_poll_the_notes_and_the_identity():
-    known = polling(identity=IDENTITY, pause=1, must_be_thorough=True, must_ask_table=True)
+    known = polling(
+        identity=IDENTITY, next_round_seconds=1, must_be_thorough=True, must_ask_table=True
+    )
     after = known.with_news("It is held.").next_round()
     assert (after.poll, after.notes.news) == (known.poll, ("It is held.",))
-    assert after.readings == {"identity": IDENTITY}
-    assert not any((after.has_decided, after.pause, after.must_be_thorough, after.must_ask_table))
+    assert after.inputs == {"identity": IDENTITY}
+    assert not any(
+        (after.has_decided, after.next_round_seconds, after.must_be_thorough, after.must_ask_table)
+    )
 
 
 def test_an_invocation_begins_as_an_event_that_has_noted_nothing():
     assert not any(astuple(Invocation(0.0, None)))
     assert not any(astuple(Notes(allowed_steps=())))
     known = reconciling()
-    assert Knowledge(known.limits, known.policy, known.invocation, 0, known.poll).readings == {}
+    assert LoopContext(known.limits, known.policy, known.invocation, 0, known.poll).inputs == {}

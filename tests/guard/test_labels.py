@@ -9,7 +9,7 @@ from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.guard.decisions.labels import in_names, labels_of
 from quorumshift.guard.decisions.verdict import fault
-from quorumshift.guard.model.memory import WAIT, DoneStep, Label, Poll, Trouble
+from quorumshift.guard.model.poll_state import WAIT, DoneStep, Label, PollState, UnhealthyPeriod
 from tests.guard.observations import DEAD, observation
 from tests.guard.test_decision import BAD, BEGUN, MANAGED, OLD, ONE, STATIC, decided, three
 
@@ -30,7 +30,7 @@ def with_member(seen, address):
 
 
 def test_what_an_earlier_release_has_stored_has_no_names_and_no_advice():
-    poll = Poll.without_execution(0.0)
+    poll = PollState.without_execution(0.0)
     assert (DoneStep(0.0, StepKind.LOCK, "n0", "").node, poll.advice, poll.if_held) == ("", "", "")
 
 
@@ -68,7 +68,7 @@ def stages(text, known=None, limits=STATIC, **keys):
 def test_the_stage_that_has_failed_is_that_of_the_blamed_node():
     assert stages(CRASHED, memory={"fault": BAD}) == "s1:failed s2:pending s0:pending"
     assert stages(CRASHED) == "s1:running s2:pending s0:pending"
-    unwell = {"fault": BAD, "troubles": {"s2/new1/0": Trouble(1.0, 1, 999.0)}}
+    unwell = {"fault": BAD, "unhealthy_periods": {"s2/new1/0": UnhealthyPeriod(1.0, 1, 999.0)}}
     assert stages(ONE, memory=unwell) == "s2:failed s1:pending s0:pending"
     assert stages(ONE, memory={"fault": BAD, "checked": ()}).startswith("s2:failed s1:pending")
     two = "new1:failed > new1 | new1:failed > new1"
@@ -131,14 +131,14 @@ def test_each_sentence_names_its_nodes(field):
     ],
 )
 def test_a_cause_names_the_node_unless_it_is_in_the_teams_words(text, error, cause, said):
-    found = told(text, fault=fault(error, cause), meaning=fault(error, cause))
-    assert found.meaning == found.memory.fault == fault(error, said)
+    found = told(text, fault=fault(error, cause), assessment=fault(error, cause))
+    assert found.assessment == found.memory.fault == fault(error, said)
 
 
 def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service():
     assert told(fault=BAD).blamed == told("good0 | new1:failed > new1", fault=BAD).blamed == ("s1",)
     assert told().blamed == told("good0 new1:failed > new1", fault=BAD).blamed == ()
-    assert (told().meaning, told(meaning=None).meaning) == (WAIT, None)
+    assert (told().assessment, told(assessment=None).assessment) == (WAIT, None)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from quorumshift.domain.request.request import Request
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import (
     Completed,
-    Condemned,
+    FailureDetected,
     Observed,
     Orphaned,
     SnapshotOutdated,
@@ -17,10 +17,10 @@ from quorumshift.guard.model.events import (
     Straggling,
     Stuck,
 )
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import MINOR, OneWay
+from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 from tests.guard.situations import follow, record, situation
 
 SHOWN = {
@@ -38,8 +38,8 @@ SHOWN = {
 EVENTS = {
     "observe": Observed,
     "complete": Completed,
-    "condemn": lambda id: Condemned(id, "it crashed"),
-    "urge": lambda id: Condemned(id, "the locks run out", urgent=True),
+    "condemn": lambda id: FailureDetected(id, "it crashed"),
+    "urge": lambda id: FailureDetected(id, "the locks run out", urgent=True),
     "stick": lambda id: Stuck(id, "no node was replaced"),
     "stop": Stopped,
     "straggle": Straggling,
@@ -53,15 +53,21 @@ KEYS = {
     "": {},
     "holds": {"roll_back_others": False},
     "gone": {"image_gone": "the image is gone"},
-    "converts": {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=True)},
-    "one-way": {"static": True, "one_way": OneWay(("etcd",), MINOR, at_first_start=False)},
+    "converts": {
+        "static": True,
+        "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=True),
+    },
+    "one-way": {
+        "static": True,
+        "one_way": IrreversibleUpgrades(("etcd",), MINOR, at_first_start=False),
+    },
 }
 
 
 def play(steps="", keys="", first="begun"):
     """Follow the deployment ``first``, which has come after ``good0``, through the steps."""
     shown, keys = SHOWN[first], {"roll_back_others": True, **KEYS[keys]}
-    state = State().with_good_versions(
+    state = GuardState().with_good_versions(
         situation("|".join(["good0"] * len(shown.split("|")))).services
     )
     found = advance(state, follow("first", shown.split()[-1][:-1]), situation(shown, **keys))
@@ -153,16 +159,23 @@ def test_only_new_tasks_are_watched():
 
 
 def test_during_an_unlock_a_rollback_that_has_begun_is_left_alone():
-    turned = record(status=Status.ROLLING_BACK, bad=("new1",), tried="new1")
-    state = replace(State.of(turned), unlock=Unlock(0, 2000, {}))
-    after = advance(state, Condemned("r-1", "it crashed"), situation("good0 new1 > good2")).state
-    assert (after.record.status, after.record.back["s0"].id) == (Status.ROLLING_BACK, "good2")
+    turned = record(
+        status=RecordStatus.ROLLING_BACK, failed_deployment_ids=("new1",), target_versions="new1"
+    )
+    state = replace(GuardState.of(turned), unlock=Unlock(0, 2000, {}))
+    after = advance(
+        state, FailureDetected("r-1", "it crashed"), situation("good0 new1 > good2")
+    ).state
+    assert (after.record.status, after.record.rollback_deployments["s0"].id) == (
+        RecordStatus.ROLLING_BACK,
+        "good2",
+    )
 
 
 @pytest.mark.parametrize("error", ["", "it is full"], ids=["saved", "failed"])
 def test_an_outdated_snapshot_is_lacking_until_the_next_try(error):
     shown = situation(SHOWN["begun"])
-    state = advance(State.of(record()), SnapshotOutdated("r-1"), shown).state
+    state = advance(GuardState.of(record()), SnapshotOutdated("r-1"), shown).state
     assert (
         state.record.lacks_snapshot
         == "the previous snapshot became outdated while the deployment was waiting"
@@ -173,7 +186,7 @@ def test_an_outdated_snapshot_is_lacking_until_the_next_try(error):
 
 
 def test_the_snapshot_of_a_rollback_is_not_outdated():
-    state = State.of(record(status=Status.ROLLING_BACK))
+    state = GuardState.of(record(status=RecordStatus.ROLLING_BACK))
     after = advance(state, SnapshotOutdated("r-1"), situation(SHOWN["back"])).state.record
     assert (after.lacks_snapshot, after.snapshot_is_old) == ("", False)
 
@@ -181,15 +194,21 @@ def test_the_snapshot_of_a_rollback_is_not_outdated():
 @pytest.mark.parametrize(
     ("first", "unproven", "status"),
     [
-        ("good2", ("new1",), Status.RUNNING),
-        ("good2", (), Status.ROLLING_BACK),
-        ("good2", ("good2", "new1"), Status.ROLLING_BACK),
-        ("fix2", ("new1",), Status.RUNNING),
+        ("good2", ("new1",), RecordStatus.RUNNING),
+        ("good2", (), RecordStatus.ROLLING_BACK),
+        ("good2", ("good2", "new1"), RecordStatus.ROLLING_BACK),
+        ("fix2", ("new1",), RecordStatus.RUNNING),
     ],
 )
 def test_a_service_that_goes_back_shows_a_failure_unless_it_had_a_leftover(first, unproven, status):
     targets = f"{first} new1"
-    running = record(targets, "good0 good0", tried=targets, unproven=unproven, foreign=True)
-    state = State(record=running, good=running.versions)
+    running = record(
+        targets,
+        "good0 good0",
+        target_versions=targets,
+        leftover_deployment_ids=unproven,
+        started_externally=True,
+    )
+    state = GuardState(record=running, good=running.versions)
     outcome = advance(state, Observed("r-1"), situation(f"good0 > {first} | new1 > good3"))
     assert outcome.state.record.status is status

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Colour, Membership, Replacement
+from quorumshift.domain.cluster.observation import Colour, MemberListSource, Replacement
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.rules import Due, Gate, Rule
+from quorumshift.domain.rules import Gate, ReplacementReason, Rule
 from quorumshift.guard.decisions import nodes
 from quorumshift.guard.decisions.nodes import next_move
 from quorumshift.guard.model.observation import health_text
@@ -33,9 +33,9 @@ NO_TRANSFER = replace(ETCD, leadership_transfer=False)
 VOTES_AT_ONCE = replace(ETCD, learners_at_a_time=0, joins_need_every_voter=False)
 BAKING, HELD = Gate(Rule.BAKING, "It bakes."), Gate(Rule.HELD, "It is held.")
 STABILISING = Gate(Rule.STABILISING, "")
-LAGS, PINNED = says(complaint="lags"), {"foreign_until": LATER}
+LAGS, PINNED = says(unhealthy_reason="lags"), {"foreign_until": LATER}
 STARTING = OUTSIDE | {"ready": False}
-DECLARED = {"managed": False, "cluster": {"membership": Membership.DECLARED}}
+DECLARED = {"managed": False, "cluster": {"membership": MemberListSource.DECLARED}}
 STATIC = {"managed": False}
 ODD = {"cluster": {"unsupported": ("It is odd.",)}}
 STOPPING = {"task": None, "stopping": True, "locked_until": None}
@@ -122,31 +122,51 @@ def test_the_health_text_lists_unresponsive_nodes_in_order():
     ("text", "keys", "due"),
     [
         (STEADY, {}, {}),
-        (OLD, {"n1": DOWN}, {"n0": Due.OUTDATED, "n1": Due.UNHEALTHY, "n2": Due.OUTDATED}),
-        ("good0 new1 new1 > new1", {"n0": DOWN, "n1": DOWN}, {"n0": Due.OUTDATED}),
+        (
+            OLD,
+            {"n1": DOWN},
+            {
+                "n0": ReplacementReason.OUTDATED,
+                "n1": ReplacementReason.UNHEALTHY,
+                "n2": ReplacementReason.OUTDATED,
+            },
+        ),
+        ("good0 new1 new1 > new1", {"n0": DOWN, "n1": DOWN}, {"n0": ReplacementReason.OUTDATED}),
         (
             "good0 new1 new1 > new1",
-            {"service": {"due": {"n0": Due.DRAINING}}},
-            {"n0": Due.DRAINING},
+            {"service": {"due": {"n0": ReplacementReason.DRAINING}}},
+            {"n0": ReplacementReason.DRAINING},
         ),
         ("new1 new1 good0 new1 > new1", {"n2": OUTSIDE}, {}),
-        ("new1 new1 good0 > new1", {"n2": OUTSIDE, **STATIC}, {"n2": Due.UNHEALTHY}),
-        (f"{STEADY} good0", {}, {"n3": Due.SURPLUS}),
+        ("new1 new1 good0 > new1", {"n2": OUTSIDE, **STATIC}, {"n2": ReplacementReason.UNHEALTHY}),
+        (f"{STEADY} good0", {}, {"n3": ReplacementReason.SURPLUS}),
         (f"{STEADY} good0", STATIC, {}),
-        (f"{STEADY} good0", {"n1": {"leaving": True}}, {"n1": Due.ASKED_FOR}),
-        (f"{STEADY} good0", {"n1": {"other_cluster": "is elsewhere"}}, {"n1": Due.SURPLUS}),
-        (f"{STEADY} good0", {"desired": 4, "policy": Policy(voters="odd")}, {"n3": Due.SURPLUS}),
-        (f"{STEADY} good0", {"desired": 4, "cluster": {"wanted_voters": 3}}, {"n3": Due.SURPLUS}),
+        (f"{STEADY} good0", {"n1": {"leaving": True}}, {"n1": ReplacementReason.ASKED_FOR}),
+        (
+            f"{STEADY} good0",
+            {"n1": {"other_cluster": "is elsewhere"}},
+            {"n1": ReplacementReason.SURPLUS},
+        ),
+        (
+            f"{STEADY} good0",
+            {"desired": 4, "policy": Policy(voters="odd")},
+            {"n3": ReplacementReason.SURPLUS},
+        ),
+        (
+            f"{STEADY} good0",
+            {"desired": 4, "cluster": {"wanted_voters": 3}},
+            {"n3": ReplacementReason.SURPLUS},
+        ),
         (
             f"{STEADY} good0",
             {"desired": 4, "cluster": {"replacement": Replacement("1", 3, 0)}},
-            {"n3": Due.SURPLUS},
+            {"n3": ReplacementReason.SURPLUS},
         ),
         (STEADY, {"desired": 1}, {}),
-        ("good0 good0 | good0 | good0", {}, {"n1": Due.SURPLUS}),
+        ("good0 good0 | good0 | good0", {}, {"n1": ReplacementReason.SURPLUS}),
         (EACH_STEADY, {"desired": 0}, {}),
         ("good0 good0 | good0 good0", {"desired": 2}, {}),
-        ("good0 good0 | good0 | good0 > new1", {}, {"n3": Due.OUTDATED}),
+        ("good0 good0 | good0 | good0 > new1", {}, {"n3": ReplacementReason.OUTDATED}),
     ],
 )
 def test_why_a_node_is_due(text, keys, due):
@@ -164,7 +184,10 @@ FIVE = "good0 good0 good0 good0 good0 > new1"
         ({"n3": LAGS, "n4": DOWN}, "n4 n3 n1 n2 n0"),
         ({"n3": UNLOCKED}, "n3 n1 n2 n4 n0"),
         ({"n0": says(damaged=("id-n4",)), "odd": ["id-n3"]}, "n4 n3 n1 n2 n0"),
-        ({"service": {"unproven": "n0", "due": {"n4": Due.DRAINING}}}, "n0 n4 n1 n2 n3"),
+        (
+            {"service": {"unproven": "n0", "due": {"n4": ReplacementReason.DRAINING}}},
+            "n0 n4 n1 n2 n3",
+        ),
         ({"n1": says(cannot_leave=True)}, "n2 n3 n4 n0 n1"),
         (
             {"n3": {"instance": "i-1"}, "n4": {"instance": "i-1"}, "n1": {"instance": "i-2"}},
@@ -241,11 +264,11 @@ def test_a_service_whose_swap_has_begun_goes_on_and_a_bad_one_goes_last():
         ),
         (EACH, None, {"n1": DOWN, "n2": LAGS, **STATIC}, None),
         (EACH, None, {"n1": DOWN, "n0": says(damaged=("id-n2",)), **STATIC}, None),
-        (EACH, None, {"n2": says(no_room="is full"), **STATIC}, None),
+        (EACH, None, {"n2": says(no_space_reason="is full"), **STATIC}, None),
         (
             "new1 | good0 > new1 | new1",
             None,
-            {"n1": DOWN, "n2": says(no_room="is full"), **STATIC},
+            {"n1": DOWN, "n2": says(no_space_reason="is full"), **STATIC},
             None,
         ),
         (EACH, None, ODD, Rule.CLUSTER_UNKNOWN),
@@ -261,8 +284,8 @@ def test_which_rule_holds_the_first_node(text, gate, keys, holds):
         ({}, None),
         ({"n0": says(needed="has the only copy")}, Rule.QUORUM_NEEDS_IT),
         ({"n1": DOWN}, None),
-        ({"n1": says(complaint="starts")}, None),
-        ({"n1": says(complaint="starts", needed="has the only copy")}, Rule.QUORUM_NEEDS_IT),
+        ({"n1": says(unhealthy_reason="starts")}, None),
+        ({"n1": says(unhealthy_reason="starts", needed="has the only copy")}, Rule.QUORUM_NEEDS_IT),
         ({"n1": DOWN, "n2": DOWN}, Rule.QUORUM_NEEDS_IT),
         ({"n1": DOWN, "n2": DOWN, "service": {"unproven": "n1 n2"}}, None),
         ({"n1": DOWN, "n2": DOWN, "service": {"unproven": "n1"}}, Rule.QUORUM_NEEDS_IT),
@@ -639,7 +662,7 @@ def test_whether_it_is_at_rest_and_whether_a_step_may_follow(text, gate, keys, e
         (STEADY, {"n0": DOWN, "n1": DOWN, "n2": DOWN}, "No member responded."),
         (
             "new1 good0 new1 > new1",
-            {"n0": says(no_room="is full")},
+            {"n0": says(no_space_reason="is full")},
             "n0 is full, so n1 cannot be replaced yet.",
         ),
         (

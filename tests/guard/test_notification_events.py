@@ -6,11 +6,11 @@ import pytest
 
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import find_lost_quorum
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages import guard, notice
 from quorumshift.domain.messages.outcome import stored_notification
-from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.serialization import to_json
 from quorumshift.guard.aws.alerts import send
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model import notifications as actions
@@ -43,8 +43,12 @@ def runbook_section(notification):
             "outage",
             guard.QUORUM_LOST,
         ),
-        (actions.NotGuarded((Gap("lock-failed", "a", "b"),)), "not-guarded", guard.BROKEN),
-        (actions.NotGuarded((Gap("held-r-1", "a", "b"),)), "held", guard.ROLLED_BACK),
+        (
+            actions.NotGuarded((ProtectionGap("lock-failed", "a", "b"),)),
+            "not-guarded",
+            guard.BROKEN,
+        ),
+        (actions.NotGuarded((ProtectionGap("held-r-1", "a", "b"),)), "held", guard.ROLLED_BACK),
         (actions.HealthChanged("", "", is_well=False), "unhealthy", guard.NODE_DOWN),
         (actions.FailedLate(Watch("r-1", 0), "", ""), "failed-late", guard.NODE_DOWN),
         (
@@ -69,7 +73,7 @@ def test_an_alert_has_its_event_and_runbook_section(action, event, section):
     [
         (actions.UnlockChanged(UNLOCK, is_on=False), "unlocked"),
         (actions.HealthChanged("", "", is_well=True), "unhealthy"),
-        (actions.Over(alerts.OUTAGE, 0), "outage"),
+        (actions.ResolveAlert(alerts.OUTAGE, 0), "outage"),
     ],
 )
 def test_a_resolved_notification_has_the_event_of_its_alert(action, event):

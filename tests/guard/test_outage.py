@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.decisions.outage import Outage, known_broken, outage
 from quorumshift.guard.decisions.rescue import RESCUED, release_broken_node, release_for_fix
-from quorumshift.guard.model.memory import WAIT, Bake, DoneStep, Loading, Trouble
+from quorumshift.guard.model.poll_state import WAIT, Bake, DoneStep, Loading, UnhealthyPeriod
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.observations import DEAD, DOWN, LATER, OUTSIDE, UNLOCKED, observation, says
 from tests.guard.situations import record, services
@@ -29,14 +29,14 @@ from tests.guard.test_decision import (
 )
 
 WAITS = "good0 > new1 | good0 > new1 | good0"
-DECLARED = {"cluster": {"membership": Membership.DECLARED}}
+DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
 TWO = {"n1": DOWN, "n2": DOWN}
 ALONE = says(leader=None)
 SAID = {"n0": ALONE, **TWO}
 """Two do not answer, and the third has no leader."""
 STALLED = dict.fromkeys(("n0", "n1", "n2"), ALONE)
-LOCAL = {"membership": Membership.LOCAL}
-LASTS = {"down_since": 970.0, "blameless": True}
+LOCAL = {"membership": MemberListSource.LOCAL}
+LASTS = {"down_since": 970.0, "outage_is_unrelated": True}
 FAILED = {"fault": BAD, "fault_at": 1000.0}
 
 
@@ -46,7 +46,7 @@ def found(text=WAITS, **keys):
 
 
 def test_an_outage_is_when_no_majority_answers():
-    assert found(n1=DOWN) is found(n1=DOWN, n2=says(complaint="lags")) is None
+    assert found(n1=DOWN) is found(n1=DOWN, n2=says(unhealthy_reason="lags")) is None
     assert found(**TWO) == Outage(("s1", "s2"), (), ("s1",), leaderless=False)
     assert found(**SAID).leaderless
     assert found("good0 | > good0 | > good0") == Outage(
@@ -65,14 +65,14 @@ def test_an_outage_is_when_no_majority_answers():
 )
 def test_a_confirmed_member_list_rules_out_an_outage(nodes):
     assert found(**nodes, cluster=LOCAL)
-    confirmed = observation(WAITS, **nodes, cluster={"membership": Membership.CONFIRMED})
+    confirmed = observation(WAITS, **nodes, cluster={"membership": MemberListSource.CONFIRMED})
     assert outage(confirmed.facts.observation, confirmed.tasks) is None
     assert known_broken(confirmed.facts.observation, confirmed.services) == []
     assert "A quorum confirmed the member list" in confirmed.health
 
 
 def test_a_node_that_confirms_its_own_separate_cluster_does_not_hide_an_outage():
-    down = found(n1=OUTSIDE, n2=OUTSIDE, cluster={"membership": Membership.CONFIRMED})
+    down = found(n1=OUTSIDE, n2=OUTSIDE, cluster={"membership": MemberListSource.CONFIRMED})
     assert down.mute == ("s1", "s2")
 
 
@@ -86,7 +86,7 @@ def test_two_declared_nodes_that_are_not_ready_are_an_outage():
     five = " | ".join(["good0"] * 5)
     assert found(five, **TWO) is found(five, n1=DOWN, **DECLARED) is None
     assert found(**STALLED, **DECLARED) is None
-    down = found(five, n1=DOWN, n2=says(complaint="starts", leader=None), **DECLARED)
+    down = found(five, n1=DOWN, n2=says(unhealthy_reason="starts", leader=None), **DECLARED)
     assert down == Outage(("s1", "s2"), (), (), leaderless=False, of_current_nodes=True)
     assert not found("good0 | > good0 | > good0", **DECLARED).leaderless
 
@@ -142,10 +142,12 @@ def test_a_node_that_is_known_to_be_broken_is_released_for_a_fix(text, keys, nod
 def test_a_broken_node_is_released_only_in_a_lasting_unrelated_outage_if_no_rule_forbids_it():
     assert released(memory={**LASTS, "down_since": 971.0}, **SAID) is None
     assert released(ONE, memory={"down_since": 900.0}, **STALLED) is None
-    assert released(ONE, memory={"down_since": 900.0, "blameless": True}, **STALLED) == "n0"
+    assert (
+        released(ONE, memory={"down_since": 900.0, "outage_is_unrelated": True}, **STALLED) == "n0"
+    )
     assert released(known=three(paused="kim"), **SAID) is None
-    assert released(known=three(bad=("new1",)), **SAID) is None
-    assert released(known=three(unfit="It is odd."), **SAID) is None
+    assert released(known=three(failed_deployment_ids=("new1",)), **SAID) is None
+    assert released(known=three(unguardable_reason="It is odd."), **SAID) is None
     assert released(limits=MANAGED, **SAID) is None
     for at, node in ((971.0, None), (970.0, "n1")):
         last = (DoneStep(at, StepKind.RELEASE, "n2", ""),)
@@ -171,7 +173,7 @@ def test_a_broken_node_is_released_only_in_a_lasting_unrelated_outage_if_no_rule
         (DoneStep(941.0, StepKind.RELEASE, "n0", ""), three(), STALLED, StepKind.LOCK),
         (
             DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED, rescues=True),
-            three(bad=("new1",)),
+            three(failed_deployment_ids=("new1",)),
             STALLED,
             StepKind.LOCK,
         ),
@@ -217,16 +219,16 @@ def test_an_outage_of_the_old_nodes_counts_not_against_the_new_one():
     memory = {
         "voted": {new: 900.0},
         "missed": (new,),
-        "troubles": {new: Trouble(59.5, 9, 999.0)},
+        "unhealthy_periods": {new: UnhealthyPeriod(59.5, 9, 999.0)},
         "bake": Bake(new, 900.0, 7, setbacks=1),
         "elections": (990.0, 995.0, 998.0),
     }
     old = decided(ONE, limits=BAKES, memory=memory, n0=DOWN, n1=DOWN, n2=ALONE).poll.memory
-    assert (old.blameless, old.fault, old.bake) == (True, None, None)
+    assert (old.outage_is_unrelated, old.fault, old.bake) == (True, None, None)
     own = decided(ONE, limits=BAKES, memory=memory, **STALLED).poll.memory
-    assert (own.blameless, own.fault.error) == (False, "VoterUnhealthy")
-    assert decided(BEGUN, **STALLED).poll.memory.blameless
-    assert not decided(BEGUN, memory={"blameless": True}).poll.memory.blameless
+    assert (own.outage_is_unrelated, own.fault.error) == (False, "VoterUnhealthy")
+    assert decided(BEGUN, **STALLED).poll.memory.outage_is_unrelated
+    assert not decided(BEGUN, memory={"outage_is_unrelated": True}).poll.memory.outage_is_unrelated
 
 
 @pytest.mark.parametrize(
@@ -259,7 +261,9 @@ def test_a_deployment_ends_beside_a_node_that_hangs_and_is_none_of_its_own():
     assert phase(n1=DOWN) is Phase.DEPLOYED
     assert phase({**before, "steady_since": 941.0}, n1=DOWN) is Phase.REPLACING
     assert phase({"inherited": ()}, n1=DOWN) is Phase.REPLACING
-    assert phase(n1={**DOWN, **UNLOCKED}) is phase(n1=says(complaint="lags")) is Phase.REPLACING
+    assert (
+        phase(n1={**DOWN, **UNLOCKED}) is phase(n1=says(unhealthy_reason="lags")) is Phase.REPLACING
+    )
     assert phase(n0=DOWN, leader="n1") is phase(**TWO) is Phase.REPLACING
     assert decided(text, known).poll.memory.inherited == before["inherited"]
 
@@ -278,9 +282,9 @@ def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
 @pytest.mark.parametrize(
     ("node", "applied", "waits"),
     [
-        (says(complaint="lags", applied_index=50), 49, True),
+        (says(unhealthy_reason="lags", applied_index=50), 49, True),
         ({**DOWN, "ready": False}, 49, True),
-        (says(complaint="lags", applied_index=50), 50, False),
+        (says(unhealthy_reason="lags", applied_index=50), 50, False),
         (DOWN, 49, False),
     ],
 )
@@ -293,7 +297,7 @@ def test_a_node_that_still_loads_is_not_stopped_to_load_again(node, applied, wai
             **more,
         }
         found = decided(ONE, memory=memory, poll={"deadline": deadline}, n2=node).poll
-        return found.memory.fault.error if found.memory.fault else found.meaning
+        return found.memory.fault.error if found.memory.fault else found.assessment
 
     assert [fault(), fault(60)] == ([WAIT, "DeadlinePassed"] if waits else ["NodeNotReplaced"] * 2)
     assert fault(loading=Loading("n2", 881.0)) == WAIT
@@ -361,7 +365,7 @@ def test_a_poll_has_the_advice_for_now_and_for_a_hold():
 def test_an_outage_is_not_the_versions_only_if_it_began_before_its_first_member(
     text, memory, blameless
 ):
-    assert decided(text, memory=memory, **STALLED).poll.memory.blameless is blameless
+    assert decided(text, memory=memory, **STALLED).poll.memory.outage_is_unrelated is blameless
 
 
 @pytest.mark.parametrize(
@@ -390,7 +394,7 @@ def test_what_no_lock_keeps_out_is_late_unless_the_guard_may_only_be_blind(
         ("good0", {}, {"n2": UNLOCKED}, False),
         ("good0", {}, {"cluster": {"incomplete": ("A stream lags.",)}}, False),
         ("good0", {}, {"n2": DOWN | UNLOCKED}, False),
-        ("good0", {}, {"n2": says(complaint="lags")}, False),
+        ("good0", {}, {"n2": says(unhealthy_reason="lags")}, False),
         ("good0", {"down_since": 900.0}, {"n2": DOWN, "n3": DOWN}, False),
         ("> good0", {}, {}, False),
         ("good0 good0:failed", {}, {"n1": {}, "n5": DEAD}, False),

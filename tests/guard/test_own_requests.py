@@ -10,7 +10,7 @@ from quorumshift.guard.decisions import requests
 from quorumshift.guard.model.actions import Overrule
 from quorumshift.guard.model.events import Requested
 from quorumshift.guard.model.record import id_for
-from quorumshift.guard.model.state import State, Watch
+from quorumshift.guard.model.state import GuardState, Watch
 from tests.guard.knowledge import ARN, execution_data, rows
 from tests.guard.situations import record, situation
 
@@ -95,8 +95,8 @@ def test_a_restart_and_a_rollback_need_no_healthy_cluster(asked, is_repair):
 
 
 def test_any_request_is_a_fix_after_a_late_failure():
-    assert requests.awaits_fix(State(watch=Watch("r-1", 2000, failure="s1 hangs")), ())
-    assert not requests.awaits_fix(State(), ())
+    assert requests.awaits_fix(GuardState(watch=Watch("r-1", 2000, failure="s1 hangs")), ())
+    assert not requests.awaits_fix(GuardState(), ())
 
 
 def test_the_first_event_has_all_that_the_execution_has_found():
@@ -162,15 +162,15 @@ def test_nothing_is_overruled(data):
     "fields, text, keys, differences",
     {
         "ours": ({}, "good0 > new1", {}, {}),
-        "a tool's": ({"foreign": True}, "good0 > new1", {}, {"heldIfBad": True}),
+        "a tool's": ({"started_externally": True}, "good0 > new1", {}, {"heldIfBad": True}),
         "a tool's that may go back": (
-            {"foreign": True},
+            {"started_externally": True},
             "good0 > new1",
             {"roll_back_others": True},
             {},
         ),
         "a rollback": (
-            {"foreign": True, "ungated": True},
+            {"started_externally": True, "ignores_alarms_and_freeze": True},
             "new1 > good2",
             {"roll_back_others": True},
             {"restores": True, "heldIfBad": True, "bakeSeconds": 0},

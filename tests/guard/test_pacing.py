@@ -3,7 +3,7 @@
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import pacing
-from quorumshift.guard.model.memory import Bake
+from quorumshift.guard.model.poll_state import Bake
 from tests.guard.knowledge import DEPLOYING, changed, done, polling, rows
 
 
@@ -20,7 +20,7 @@ def after(kind, at):
 @rows(
     "known, seconds",
     {
-        "an action has settled it": (polling(pause=0), 0),
+        "an action has settled it": (polling(next_round_seconds=0), 0),
         "stabilising": (polling(memory={"steady_since": 999}), 1),
         "nearly stable": (polling(memory={"steady_since": 990.5}), 0.5),
         "stable since the observation": (polling(memory={"steady_since": 991}, now=1002), 0.01),

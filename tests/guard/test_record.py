@@ -4,30 +4,37 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.deployment.marks import Mark
-from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
-from quorumshift.domain.rules import Due
-from quorumshift.guard.model.record import Record, Status, id_for
+from quorumshift.domain.deployment.metadata import DeploymentMetadata
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, EndedBy
+from quorumshift.domain.rules import ReplacementReason
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, id_for
 from quorumshift.guard.model.versions import Image, Version
 from tests.guard.observations import tasks_of
 from tests.guard.situations import record, service, services, version
 
-RESTORING = {"foreign": True, "ungated": True}
-DUE = {"task": Due.DRAINING}
+RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
+DUE = {"task": ReplacementReason.DRAINING}
 
 
 def test_a_record_of_an_earlier_release_has_none_of_the_later_marks():
-    old = Record("r-1", Mark("1", 2), 0.0, {"s0": "arn/app:1"})
-    flags = "foreign ungated ignores_freeze frozen overdue resumed irreversible image_gone"
-    texts = "message unfit restarts converted after"
+    old = DeploymentRecord("r-1", DeploymentMetadata("1", 2), 0.0, {"s0": "arn/app:1"})
+    flags = (
+        "started_externally ignores_alarms_and_freeze ignores_freeze frozen overdue resumed "
+        "irreversible image_gone"
+    )
+    texts = "message unguardable_reason restarts converted after"
     assert not any(getattr(old, name) for name in (*flags.split(), *texts.split()))
     assert (old.good("s0"), old.good("s1")) == (Version("arn/app:1"), Version(""))
 
 
 def test_the_suspects_are_its_own_deployments_unless_it_restores():
-    assert record(unproven=("new0", "new1")).suspects == {"new0", "new1"}
-    assert record(foreign=True).suspects == record(ungated=True).suspects == {"new1"}
-    assert record(unproven=("new0",), **RESTORING).suspects == {"new0"}
+    assert record(leftover_deployment_ids=("new0", "new1")).suspects == {"new0", "new1"}
+    assert (
+        record(started_externally=True).suspects
+        == record(ignores_alarms_and_freeze=True).suspects
+        == {"new1"}
+    )
+    assert record(leftover_deployment_ids=("new0",), **RESTORING).suspects == {"new0"}
 
 
 @pytest.mark.parametrize(
@@ -39,21 +46,27 @@ def test_the_suspects_are_its_own_deployments_unless_it_restores():
     ],
 )
 def test_a_hold_ends_with_another_deployment(text, holds, mixed):
-    held = record("new1 new1", "good0 good0", status=Status.HELD, held_at=("new1", "new1"))
+    held = record("new1 new1", "good0 good0", status=RecordStatus.HELD, held_at=("new1", "new1"))
     assert (held.holds(services(text)), held.holds_mixed(services(text))) == (holds, mixed)
-    assert not replace(held, status=Status.SUPERSEDED).holds(services(text))
+    assert not replace(held, status=RecordStatus.SUPERSEDED).holds(services(text))
 
 
 def test_two_versions_run_although_ecs_calls_each_service_finished():
-    held = record("new1 -", "good0 good0", status=Status.HELD, held_at=("new1", "good0"))
+    held = record("new1 -", "good0 good0", status=RecordStatus.HELD, held_at=("new1", "good0"))
     assert held.holds_mixed(services("new1 | good0"))
 
 
 def test_the_ways_out_fit_the_hold():
-    assert "run `quorumshift stop` to roll back" in record().ways_out()
-    assert record(converted="s0").ways_out().startswith("this upgrade cannot be rolled back")
-    assert "push the previous image again" in record(image_gone=True).ways_out()
-    assert "minimumHealthyPercent to 0 and maximumPercent to 100" in record().ways_out(twins=True)
+    assert "run `quorumshift stop` to roll back" in record().explain_hold_options()
+    assert (
+        record(converted="s0")
+        .explain_hold_options()
+        .startswith("this upgrade cannot be rolled back")
+    )
+    assert "push the previous image again" in record(image_gone=True).explain_hold_options()
+    assert "minimumHealthyPercent to 0 and maximumPercent to 100" in record().explain_hold_options(
+        twins=True
+    )
 
 
 @pytest.mark.parametrize(
@@ -64,34 +77,42 @@ def test_the_ways_out_fit_the_hold():
         ({"image_gone": True}, {}, ""),
         ({"frozen": True}, {}, ""),
         ({"frozen": True}, {"twins": True}, "quorumshift stop"),
-        ({"foreign": True, "ungated": True}, {}, "quorumshift resume"),
-        ({"foreign": True, "ungated": True}, {"twins": True}, "quorumshift stop"),
+        ({"started_externally": True, "ignores_alarms_and_freeze": True}, {}, "quorumshift resume"),
+        (
+            {"started_externally": True, "ignores_alarms_and_freeze": True},
+            {"twins": True},
+            "quorumshift stop",
+        ),
     ],
 )
 def test_the_one_command_out_of_a_hold_gives_no_node_to_a_bad_version(fields, keys, command):
-    assert record(**fields).way_out(**keys) == command
+    assert record(**fields).suggest_hold_command(**keys) == command
 
 
 def test_a_rollback_that_is_held_goes_on_unless_something_else_holds_it():
-    restores = {"foreign": True, "ungated": True}
-    assert record(**restores).ways_out().startswith("deploy a good version")
-    assert record(**restores).ways_out(twins=True) == record().ways_out(twins=True)
+    restores = {"started_externally": True, "ignores_alarms_and_freeze": True}
+    assert record(**restores).explain_hold_options().startswith("deploy a good version")
+    assert record(**restores).explain_hold_options(twins=True) == record().explain_hold_options(
+        twins=True
+    )
     for why in ({"frozen": True}, {"converted": "s0"}, {"image_gone": True}):
-        assert record(**restores, **why).ways_out() == record(**why).ways_out()
+        assert (
+            record(**restores, **why).explain_hold_options() == record(**why).explain_hold_options()
+        )
 
 
 @pytest.mark.parametrize(
     ("text", "known", "is_back"),
     [
         ("good0 new1 > new1", {}, False),
-        ("good0 > good0", {"tried": "moved1"}, True),
-        ("new1 copy2 > copy2", {"tried": "moved1"}, True),
-        ("new1 > good2", {"tried": "new1"}, True),
-        ("moved1 > good2", {"tried": "moved1"}, False),
-        ("moved1 > good2", {"tried": "moved1", "back": "good2"}, True),
-        ("moved1 > good3", {"tried": "moved1", "back": "good2"}, False),
-        ("moved1 moved2 > moved2", {"back": "moved2"}, False),
-        ("tuned1 > good2", {"tried": "tuned1"}, True),
+        ("good0 > good0", {"target_versions": "moved1"}, True),
+        ("new1 copy2 > copy2", {"target_versions": "moved1"}, True),
+        ("new1 > good2", {"target_versions": "new1"}, True),
+        ("moved1 > good2", {"target_versions": "moved1"}, False),
+        ("moved1 > good2", {"target_versions": "moved1", "rollback_deployments": "good2"}, True),
+        ("moved1 > good3", {"target_versions": "moved1", "rollback_deployments": "good2"}, False),
+        ("moved1 moved2 > moved2", {"rollback_deployments": "moved2"}, False),
+        ("tuned1 > good2", {"target_versions": "tuned1"}, True),
     ],
 )
 def test_a_service_is_back_once_it_heads_for_the_good_digest(text, known, is_back):
@@ -100,9 +121,9 @@ def test_a_service_is_back_once_it_heads_for_the_good_digest(text, known, is_bac
 
 def test_a_tag_that_the_new_version_has_not_pulled_yet_may_have_moved():
     unpulled = version("tuned1", pulled=False)
-    assert not replace(record(), tried={"s0": unpulled}).is_back(service("good0 > good2"))
+    assert not replace(record(), target_versions={"s0": unpulled}).is_back(service("good0 > good2"))
     both = {"s0": unpulled, "s1": version("tuned1")}
-    assert replace(record(), tried=both).is_back(service("good0 > good2"))
+    assert replace(record(), target_versions=both).is_back(service("good0 > good2"))
 
 
 def test_one_task_with_another_image_is_enough_to_be_astray_while_it_runs():
@@ -120,7 +141,7 @@ def test_one_task_with_another_image_is_enough_to_be_astray_while_it_runs():
     ("known", "text", "helps"),
     [
         ({}, "good0 > new1", True),
-        ({"ungated": True}, "good0 > good1", True),
+        ({"ignores_alarms_and_freeze": True}, "good0 > good1", True),
         (RESTORING, "new1 > good2 | good0", False),
         (RESTORING, "new1 moved2 > moved2 | good0", True),
     ],
@@ -146,12 +167,20 @@ def test_if_the_tasks_cannot_be_read_the_deployments_tell_that(text, final):
     ("known", "text", "may_retire"),
     [
         ({}, "good0 > new1 | good0 > fix2", [True, True]),
-        ({"bad": ("new0",)}, "good0 > new1 | good0 > fix2", [True, True]),
-        ({"bad": ("new1",)}, "good0 > new1 | good0 > fix2", [False, True]),
-        ({"bad": ("new1",), "failed_in": ("s0",)}, "good0 > new1 | good0 > new2", [False, False]),
-        ({"bad": ("new1",), "status": Status.HELD}, "good0 > new1 | good0 > fix2", [False, False]),
-        ({"bad": ("copy1",)}, "good0 > copy1 | new1 > good2", [False, True]),
-        ({"status": Status.ROLLING_BACK}, "good0 > new1 | new1 > good2", [False, True]),
+        ({"failed_deployment_ids": ("new0",)}, "good0 > new1 | good0 > fix2", [True, True]),
+        ({"failed_deployment_ids": ("new1",)}, "good0 > new1 | good0 > fix2", [False, True]),
+        (
+            {"failed_deployment_ids": ("new1",), "failed_in": ("s0",)},
+            "good0 > new1 | good0 > new2",
+            [False, False],
+        ),
+        (
+            {"failed_deployment_ids": ("new1",), "status": RecordStatus.HELD},
+            "good0 > new1 | good0 > fix2",
+            [False, False],
+        ),
+        ({"failed_deployment_ids": ("copy1",)}, "good0 > copy1 | new1 > good2", [False, True]),
+        ({"status": RecordStatus.ROLLING_BACK}, "good0 > new1 | new1 > good2", [False, True]),
     ],
 )
 def test_once_a_version_is_bad_only_the_good_one_or_a_fix_gets_votes(known, text, may_retire):
@@ -162,24 +191,47 @@ def test_once_a_version_is_bad_only_the_good_one_or_a_fix_gets_votes(known, text
 
 def test_the_outdated_tasks_of_other_versions_and_of_suspects_are_unproven():
     found = services("good0 copy1 moved2 fix3 > fix3")
-    (marked,) = record("fix3", unproven=("copy1",), due=DUE).mark_tasks(tasks_of(found), found)
+    (marked,) = record("fix3", leftover_deployment_ids=("copy1",), due=DUE).mark_tasks(
+        tasks_of(found), found
+    )
     assert (marked.unproven, marked.due) == ({"s0/copy1/1", "s0/moved2/2"}, DUE)
 
 
 @pytest.mark.parametrize(
     ("status", "ended_by", "progress", "more"),
     [
-        (Status.RUNNING, EndedBy.NOTHING, Progress.RUNNING, {}),
-        (Status.SUCCEEDED, EndedBy.NOTHING, Progress.SUCCEEDED, {}),
-        (Status.HELD, EndedBy.CHECK, Progress.FAILED, {}),
-        (Status.ROLLING_BACK, EndedBy.CHECK, Progress.FAILED, {"undone_by": "r-1-rollback"}),
-        (Status.ROLLED_BACK, EndedBy.REQUEST, Progress.STOPPED, {"undone_by": "r-1-rollback"}),
-        (Status.SUPERSEDED, EndedBy.NOTHING, Progress.STOPPED, {"replaced_by": "why"}),
+        (RecordStatus.RUNNING, EndedBy.NOTHING, DeploymentStatus.RUNNING, {}),
+        (RecordStatus.SUCCEEDED, EndedBy.NOTHING, DeploymentStatus.SUCCEEDED, {}),
+        (RecordStatus.HELD, EndedBy.CHECK, DeploymentStatus.FAILED, {}),
+        (
+            RecordStatus.ROLLING_BACK,
+            EndedBy.CHECK,
+            DeploymentStatus.FAILED,
+            {"undone_by": "r-1-rollback"},
+        ),
+        (
+            RecordStatus.ROLLED_BACK,
+            EndedBy.REQUEST,
+            DeploymentStatus.STOPPED,
+            {"undone_by": "r-1-rollback"},
+        ),
+        (
+            RecordStatus.SUPERSEDED,
+            EndedBy.NOTHING,
+            DeploymentStatus.STOPPED,
+            {"replaced_by": "why"},
+        ),
     ],
 )
 def test_it_is_a_deployment_like_those_of_other_engines(status, ended_by, progress, more):
-    mark = Mark("1", 2, irreversible=True, approve=("before-traffic",))
-    found = record(mark=mark, status=status, ended_by=ended_by, message="why", ungated=True)
+    mark = DeploymentMetadata("1", 2, irreversible=True, approve=("before-traffic",))
+    found = record(
+        metadata=mark,
+        status=status,
+        ended_by=ended_by,
+        message="why",
+        ignores_alarms_and_freeze=True,
+    )
     marked = {"revision": 2, "irreversible": True, "approve": mark.approve, "ignores_alarms": True}
     expected = Deployment("r-1", progress, ended_by=ended_by, message="why", **marked, **more)
     assert found.deployment() == expected

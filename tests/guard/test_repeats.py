@@ -8,13 +8,18 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.request.request import Request
 from quorumshift.guard.decisions.change.rejections import remember
 from quorumshift.guard.decisions.change.transitions import advance
-from quorumshift.guard.model.events import Condemned
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import Rejected, State
+from quorumshift.guard.model.events import FailureDetected
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState, Rejected
 from tests.guard.situations import each, follow, record, services, situation, target, version
 from tests.guard.test_decision import BEGUN, ONE, decided, step, three
 
-BAD = {"status": Status.ROLLING_BACK, "ended_by": EndedBy.CHECK, "foreign": True, "tried": "new1"}
+BAD = {
+    "status": RecordStatus.ROLLING_BACK,
+    "ended_by": EndedBy.CHECK,
+    "started_externally": True,
+    "target_versions": "new1",
+}
 ONCE = Rejected(each(version, "new1"), "r-0")
 
 
@@ -23,24 +28,24 @@ ONCE = Rejected(each(version, "new1"), "r-0")
     [
         (None, {}, 1),
         (ONCE, {}, 2),
-        (ONCE, {"status": Status.ROLLED_BACK, "ended_by": EndedBy.ENGINE}, 2),
+        (ONCE, {"status": RecordStatus.ROLLED_BACK, "ended_by": EndedBy.ENGINE}, 2),
         (replace(ONCE, last="r-1"), {}, 1),
-        (replace(ONCE, tries=5), {"tried": "fix1"}, 1),
+        (replace(ONCE, tries=5), {"target_versions": "fix1"}, 1),
         (
             replace(ONCE, tries=5),
-            {"tried": "- new1", "targets": "- new1", "good": "good0 good0"},
+            {"target_versions": "- new1", "targets": "- new1", "good": "good0 good0"},
             6,
         ),
-        (ONCE, {"status": Status.SUCCEEDED, "ungated": True}, 1),
-        (ONCE, {"status": Status.SUCCEEDED, "restarts": "s0"}, 1),
-        (replace(ONCE, failed_in=("s1",)), {"status": Status.SUCCEEDED}, 1),
-        (replace(ONCE, failed_in=("s0",)), {"status": Status.SUCCEEDED}, 0),
-        (None, {"tried": "good1"}, 0),
-        (ONCE, {"status": Status.SUCCEEDED}, 0),
-        (None, {"status": Status.HELD}, 0),
+        (ONCE, {"status": RecordStatus.SUCCEEDED, "ignores_alarms_and_freeze": True}, 1),
+        (ONCE, {"status": RecordStatus.SUCCEEDED, "restarts": "s0"}, 1),
+        (replace(ONCE, failed_in=("s1",)), {"status": RecordStatus.SUCCEEDED}, 1),
+        (replace(ONCE, failed_in=("s0",)), {"status": RecordStatus.SUCCEEDED}, 0),
+        (None, {"target_versions": "good1"}, 0),
+        (ONCE, {"status": RecordStatus.SUCCEEDED}, 0),
+        (None, {"status": RecordStatus.HELD}, 0),
         (None, {"ended_by": EndedBy.REQUEST}, 0),
-        (None, {"foreign": False}, 0),
-        (None, {"tried": ""}, 0),
+        (None, {"started_externally": False}, 0),
+        (None, {"target_versions": ""}, 0),
     ],
 )
 def test_each_rollback_of_somebody_elses_bad_version_counts_once(known, fields, tries):
@@ -53,7 +58,7 @@ def test_each_rollback_of_somebody_elses_bad_version_counts_once(known, fields, 
     [("new", 2, True, 2), ("new", 1, True, 0), ("fix", 2, True, 0), ("new", 2, False, 0)],
 )
 def test_the_third_try_is_marked_unless_the_operator_asks(to, tries, automatic, repeats):
-    state = State(good=each(version, "good0"), rejected=replace(ONCE, tries=tries))
+    state = GuardState(good=each(version, "good0"), rejected=replace(ONCE, tries=tries))
     event = follow("third", to, automatic=automatic)
     after = advance(state, event, situation(f"good0 > {to}3")).state
     assert (after.record.repeats, bool(after.rejected)) == (repeats, automatic)
@@ -61,7 +66,7 @@ def test_the_third_try_is_marked_unless_the_operator_asks(to, tries, automatic, 
 
 def test_the_third_attempt_at_a_version_is_held_before_its_first_node():
     found = decided(BEGUN, three(repeats=2))
-    assert (found.poll.meaning.error, found.move.step) == ("DeploymentHeld", None)
+    assert (found.poll.assessment.error, found.move.step) == ("DeploymentHeld", None)
 
 
 def test_a_deployment_that_still_bakes_clears_no_count():
@@ -69,19 +74,21 @@ def test_a_deployment_that_still_bakes_clears_no_count():
 
 
 def test_the_verdict_is_what_counts_a_try():
-    state = State.of(record(foreign=True, tried="new1"))
+    state = GuardState.of(record(started_externally=True, target_versions="new1"))
     at = situation("good0 new1 > new1", roll_back_others=True)
-    assert advance(state, Condemned("r-1", "it crashed"), at).state.rejected.tries == 1
+    assert advance(state, FailureDetected("r-1", "it crashed"), at).state.rejected.tries == 1
 
 
 def test_a_deployment_of_our_own_clears_no_count():
-    state = State(good=each(version, "good0"), rejected=ONCE)
+    state = GuardState(good=each(version, "good0"), rejected=ONCE)
     ours = replace(follow("ours", "fix", automatic=False), request=Request("rolling"))
     assert advance(state, ours, situation("good0")).state.rejected == ONCE
 
 
 def test_the_way_back_to_the_good_version_is_never_held():
-    state = State(good=each(version, "good0"), rejected=Rejected(each(version, "good0"), "r-0", 2))
+    state = GuardState(
+        good=each(version, "good0"), rejected=Rejected(each(version, "good0"), "r-0", 2)
+    )
     assert (
         advance(state, follow("back", "good"), situation("new1 > good3")).state.record.repeats == 0
     )
@@ -89,7 +96,7 @@ def test_the_way_back_to_the_good_version_is_never_held():
 
 def test_a_tool_that_asks_for_the_moved_tag_by_our_pinned_copy_is_recognised():
     rejected = Rejected(each(version, "moved1"), "r-0", 2)
-    state = State(good=each(version, "good0"), pins=each(target, "pin2"), rejected=rejected)
+    state = GuardState(good=each(version, "good0"), pins=each(target, "pin2"), rejected=rejected)
     assert (
         advance(state, follow("third", "pin"), situation("pin2 > pin3")).state.record.repeats == 2
     )
@@ -108,7 +115,7 @@ def test_a_version_has_failed_where_it_had_a_task_or_else_where_it_did_before(te
 )
 def test_another_service_is_known_to_get_it_by_its_images_and_edits(to, edits, names):
     rejected = replace(ONCE, failed_in=("s0",), edits=edits)
-    state = State(good=each(version, "good0 good0"), rejected=rejected)
+    state = GuardState(good=each(version, "good0 good0"), rejected=rejected)
     found = advance(state, follow("next", to), situation(f"good0 | good0 > {to}3"))
     assert found.state.record.failed_in == names
 
@@ -122,10 +129,14 @@ def test_a_version_goes_first_to_the_service_in_which_it_has_failed():
 def test_without_that_service_it_gets_no_node_and_is_held_after_a_minute(began, error):
     known = three("- new1", failed_in=("s2",))
     found = decided("good0 | good0 > new1 | good0", known, memory={"began": began})
-    assert (found.poll.meaning.error, found.move.step) == (error, None)
+    assert (found.poll.assessment.error, found.move.step) == (error, None)
 
 
 def test_what_an_earlier_deployment_has_tried_in_another_service_is_not_the_bad_version():
-    ended = {"foreign": True, "status": Status.ROLLING_BACK, "ended_by": EndedBy.CHECK}
-    bad = record("new2", "good0 good0", tried="new2 good1", **ended)
+    ended = {
+        "started_externally": True,
+        "status": RecordStatus.ROLLING_BACK,
+        "ended_by": EndedBy.CHECK,
+    }
+    bad = record("new2", "good0 good0", target_versions="new2 good1", **ended)
     assert [*remember(None, bad, ()).versions] == ["s0"]

@@ -7,9 +7,9 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
 from quorumshift.guard.decisions.replacements import list_revisions, mark_tasks
-from quorumshift.guard.fitness import read_storage
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import Earlier, State
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import Earlier, GuardState
+from quorumshift.guard.service_requirements import read_storage
 from tests.guard.situations import each, record, services, version
 from tests.sample import SETTINGS
 
@@ -108,8 +108,10 @@ def mark(text, state, original=ORIGINAL):
     return mark_tasks([task], found, state, by_revision)[0]
 
 
-ROLLING_BACK = record(back="good2", status=Status.ROLLING_BACK, unproven_since=0.0)
-SUCCEEDED = record(status=Status.SUCCEEDED)
+ROLLING_BACK = record(
+    rollback_deployments="good2", status=RecordStatus.ROLLING_BACK, unproven_since=0.0
+)
+SUCCEEDED = record(status=RecordStatus.SUCCEEDED)
 
 
 @pytest.mark.parametrize(
@@ -125,7 +127,7 @@ SUCCEEDED = record(status=Status.SUCCEEDED)
     ],
 )
 def test_only_a_forward_change_is_checked(text, newest, moves, unproven):
-    task = mark(text, State(newest))
+    task = mark(text, GuardState(newest))
     assert bool(task.explain_data_move()) == moves
     assert task.unproven == unproven
 
@@ -139,6 +141,6 @@ def test_only_a_forward_change_is_checked(text, newest, moves, unproven):
     ],
 )
 def test_the_rollback_of_a_finished_deployment_waits_only_for_a_known_move(original, moves):
-    state = State(SUCCEEDED, each(version, "new1"), (Earlier(each(version, "good0")),))
+    state = GuardState(SUCCEEDED, each(version, "new1"), (Earlier(each(version, "good0")),))
     assert bool(mark("new1 > good2", state, original).explain_data_move()) == moves
     assert mark("new1 > good2", replace(state, earlier=()), original).explain_data_move()

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import Requested
-from quorumshift.guard.model.record import Status, id_for
+from quorumshift.guard.model.record import RecordStatus, id_for
 from tests.guard.situations import each, record, situation, target, version
 from tests.guard.test_state import FAILED, state
 
@@ -37,21 +37,28 @@ def begun(event, text="good0", known=None, **keys):
 def held(text="new1", **fields):
     """A deployment that was found bad."""
     primaries = tuple(text.split())
-    usual = {"status": Status.HELD, "held_at": primaries, "bad": primaries, "tried": text}
+    usual = {
+        "status": RecordStatus.HELD,
+        "held_at": primaries,
+        "failed_deployment_ids": primaries,
+        "target_versions": text,
+    }
     return state(record=record(text, **usual | fields))
 
 
 def test_the_first_record_has_what_a_rollback_needs():
-    due = {"task": Due.DRAINING}
+    due = {"task": ReplacementReason.DRAINING}
     event = requested(approval=ASKS, irreversible=True)
     event = replace(event, irreversible=True, unfit="why", due=due, firing=("5xx",))
-    known = state("good1", "older0", record=record(status=Status.SUCCEEDED))
-    mark = mark_for(ARN, "arn/app:2", "arn/app:1", irreversible=True, approve=ASKS)
-    expected = record("", "good1", id=id_for(ARN), mark=replace(mark, was="sha256:good"), due=due)
-    expected = replace(expected, unfit="why", irreversible=True, after="r-1")
+    known = state("good1", "older0", record=record(status=RecordStatus.SUCCEEDED))
+    mark = build_metadata(ARN, "arn/app:2", "arn/app:1", irreversible=True, approve=ASKS)
+    expected = record(
+        "", "good1", id=id_for(ARN), metadata=replace(mark, previous_digest="sha256:good"), due=due
+    )
+    expected = replace(expected, unguardable_reason="why", irreversible=True, after="r-1")
     assert begun(event, "good1", known) == expected
     plain = begun(requested())
-    assert (plain.mark.irreversible, plain.unfit, plain.after) == (False, "", "")
+    assert (plain.metadata.irreversible, plain.unguardable_reason, plain.after) == (False, "", "")
 
 
 @pytest.mark.parametrize(
@@ -61,18 +68,18 @@ def test_the_first_record_has_what_a_rollback_needs():
         ({"override_freeze": "a hotfix"}, "irreversible ignores_freeze"),
         ({"as_served": True}, ""),
         ({"task_definition": "previous"}, "ignores_freeze"),
-        ({"ignore_alarms": True}, "ungated ignores_freeze"),
+        ({"ignore_alarms": True}, "ignores_alarms_and_freeze ignores_freeze"),
     ],
 )
 def test_what_goes_back_is_never_irreversible(keys, flags):
     found = begun(requested(irreversible=True, **keys))
-    names = ("irreversible", "ungated", "ignores_freeze")
+    names = ("irreversible", "ignores_alarms_and_freeze", "ignores_freeze")
     assert {name: getattr(found, name) for name in names} == {n: n in flags.split() for n in names}
 
 
 def test_the_mark_names_what_ecs_has_if_the_request_deploys_nothing_new():
     def marked(event, text):
-        return begun(event, text, state("good0 good0")).mark.revision
+        return begun(event, text, state("good0 good0")).metadata.revision
 
     assert marked(followed("fix"), "good0 > new1 | good0 > fix2") == 2
     assert marked(requested("fix", restart="s1"), "good0 | copy1") == 1
@@ -123,9 +130,16 @@ def test_a_refusal_names_the_services_in_order():
 
 def test_a_deployment_of_somebody_else_takes_what_has_changed():
     found = begun(followed(approval=ASKS), f"good0 | {MIXED}", state("good0 good0"))
-    assert (found.targets, found.tried) == (each(target, "- new1"), each(version, "- new1"))
-    assert (found.status, found.foreign) == (Status.RUNNING, True)
-    assert (found.restores, found.mark.approve, found.excused) == (False, ASKS, ())
+    assert (found.targets, found.target_versions) == (
+        each(target, "- new1"),
+        each(version, "- new1"),
+    )
+    assert (found.status, found.started_externally) == (RecordStatus.RUNNING, True)
+    assert (found.restores, found.metadata.approve, found.ignored_alarms_and_tasks) == (
+        False,
+        ASKS,
+        (),
+    )
     assert begun(requested(when_busy="replace"), MIXED).targets == {}
 
 
@@ -143,9 +157,14 @@ def test_the_way_back_after_an_unfinished_one_passes_every_gate(known, text, mor
     event = {"irreversible": True, "lacks_snapshot": "no leader"}
     keys = {"approval": ASKS, "irreversible": True, "event": event}
     found = begun(followed(more.pop("revision", "good"), **keys), text, known, **more)
-    assert (found.restores, found.status) == (True, Status.RUNNING)
+    assert (found.restores, found.status) == (True, RecordStatus.RUNNING)
     assert not any(
-        (found.lacks_snapshot, found.irreversible, found.mark.irreversible, found.mark.approve)
+        (
+            found.lacks_snapshot,
+            found.irreversible,
+            found.metadata.irreversible,
+            found.metadata.approve,
+        )
     )
 
 
@@ -154,11 +173,11 @@ def test_the_way_back_after_an_unfinished_one_passes_every_gate(known, text, mor
     [
         (state(), "good0 > good2"),  # it is only deployed again
         (state(), "new1:failed good0 > good2"),
-        (held(bad=()), "good0 > good2"),
+        (held(failed_deployment_ids=()), "good0 > good2"),
         (held(), MIXED),  # it has no target
         (held(), "good0 new1 > fix2"),
         (state(), "good0 moved1 > good2"),  # its tag has moved
-        (held(tried="moved1"), "good0 > good2"),
+        (held(target_versions="moved1"), "good0 > good2"),
         (state(), "good0 new1 > good2 | good0 > fix2"),
         (replace(held(), pins=each(target, "pin1")), "new1 > pin2 | good0 > good2"),
     ],
@@ -171,16 +190,16 @@ def test_anything_else_is_a_change_of_its_own(known, text):
 
 def test_a_request_of_our_own_is_neither_that_way_back_nor_superseded():
     found = begun(requested("fix"), "good0")
-    assert (found.ungated, found.status) == (False, Status.RUNNING)
+    assert (found.ignores_alarms_and_freeze, found.status) == (False, RecordStatus.RUNNING)
 
 
 def test_a_deployment_that_has_gone_before_its_execution_came_is_superseded():
     found = begun(followed("new"), "good0 > fix2")
-    assert (found.status, found.message) == (Status.SUPERSEDED, "a later deployment")
+    assert (found.status, found.message) == (RecordStatus.SUPERSEDED, "a later deployment")
     unpinning = begun(followed("good"), "pin1 > pin2 | good0", state("pin1 good0", pins="pin1"))
-    assert unpinning.status is Status.RUNNING
+    assert unpinning.status is RecordStatus.RUNNING
     unpinning = begun(followed("fix"), "pin1 > pin2 | good0", state("pin1 good0", pins="pin1"))
-    assert unpinning.status is Status.RUNNING
+    assert unpinning.status is RecordStatus.RUNNING
 
 
 def test_a_downgrade_is_a_deployment_like_any_other():
@@ -197,7 +216,7 @@ def test_the_request_may_skip_the_bake_also_after_a_hold():
     ("primary", "restores"), [("good0", True), ("good2", True), ("good3", False)]
 )
 def test_after_a_failed_restart_the_next_forced_deployment_is_its_fix(primary, restores):
-    known = held("good1", ended_by=EndedBy.CHECK, back="good2")
+    known = held("good1", ended_by=EndedBy.CHECK, rollback_deployments="good2")
     assert begun(followed("good"), f"good0 good1 > {primary}", known).restores is restores
 
 
@@ -205,18 +224,22 @@ def test_after_a_failed_restart_the_next_forced_deployment_is_its_fix(primary, r
     ("known", "text", "excused"),
     [
         (held(), "good0 new1 > fix2", True),
-        (held(bad=(), ended_by=EndedBy.CHECK), "good0 new1 > fix2", True),
-        (held(bad=(), excused=("4xx",)), "good0 new1 > fix2", True),
-        (held(bad=()), "good0 new1 > fix2", False),
+        (held(failed_deployment_ids=(), ended_by=EndedBy.CHECK), "good0 new1 > fix2", True),
+        (
+            held(failed_deployment_ids=(), ignored_alarms_and_tasks=("4xx",)),
+            "good0 new1 > fix2",
+            True,
+        ),
+        (held(failed_deployment_ids=()), "good0 new1 > fix2", False),
         (held(frozen=True), "good0 new1 > fix2", False),
-        (held(status=Status.ROLLED_BACK), "good0 > fix2", False),
+        (held(status=RecordStatus.ROLLED_BACK), "good0 > fix2", False),
         (state(watch=FAILED), "good0 > fix2", True),
         (state("good1"), "good1 > good2", False),
     ],
 )
 def test_a_fix_is_not_blamed_for_the_alarms_of_its_predecessor(known, text, excused):
     found = begun(followed(text.split()[-1][:-1]), text, known)
-    assert found.excused == ("5xx",) * excused
+    assert found.ignored_alarms_and_tasks == ("5xx",) * excused
 
 
 def test_a_version_that_has_failed_late_goes_first():
@@ -226,29 +249,46 @@ def test_a_version_that_has_failed_late_goes_first():
 
 
 def test_the_reconciler_keeps_a_bad_version_bad():
-    last = {"bad": ("new1", "new2"), "back": "- good0", "converted": "s0", "unproven": ("older0",)}
+    last = {
+        "failed_deployment_ids": ("new1", "new2"),
+        "rollback_deployments": "- good0",
+        "converted": "s0",
+        "leftover_deployment_ids": ("older0",),
+    }
     known = replace(held("new1 new2", **last), good=each(version, "good0 good0"))
     found = begun(followed("new"), "good0 new1 new1:failed > new1 | new2", known)
-    assert (found.bad, found.targets) == (("new1",), each(target, "- new2"))
-    assert (found.resumed, found.excused, found.unproven) == (False, ("5xx",), ("new1", "new2"))
-    assert (found.back, found.converted) == (each(target, "- good0"), "s0")
-    assert found.tried == each(version, "new1 new2")
+    assert (found.failed_deployment_ids, found.targets) == (("new1",), each(target, "- new2"))
+    assert (found.resumed, found.ignored_alarms_and_tasks, found.leftover_deployment_ids) == (
+        False,
+        ("5xx",),
+        ("new1", "new2"),
+    )
+    assert (found.rollback_deployments, found.converted) == (each(target, "- good0"), "s0")
+    assert found.target_versions == each(version, "new1 new2")
 
 
 @pytest.mark.parametrize(("bad", "excused"), [(("new1",), True), ((), False)])
 def test_a_service_that_must_prove_it_again_is_not_blamed_for_its_old_failures(bad, excused):
-    known = replace(held("new1 new2", bad=bad), good=each(version, "good0 good0"))
+    known = replace(held("new1 new2", failed_deployment_ids=bad), good=each(version, "good0 good0"))
     found = begun(followed("fix"), "good0 > fix3 | new2 new2:failed", known)
-    assert ("s1/new2/1" in found.excused) is excused
+    assert ("s1/new2/1" in found.ignored_alarms_and_tasks) is excused
 
 
 def test_only_the_operator_may_go_on_with_it():
     text = "good0 new1 new1:failed > new1"
     found = begun(followed(automatic=False), text, held())
-    assert (found.bad, found.targets, found.resumed) == ((), each(target, "new1"), True)
-    assert found.excused == ("5xx", "s0/new1/2")
+    assert (found.failed_deployment_ids, found.targets, found.resumed) == (
+        (),
+        each(target, "new1"),
+        True,
+    )
+    assert found.ignored_alarms_and_tasks == ("5xx", "s0/new1/2")
     found = begun(requested("fix"), text, held())
-    assert (found.bad, found.resumed, found.excused) == ((), True, ())
+    assert (found.failed_deployment_ids, found.resumed, found.ignored_alarms_and_tasks) == (
+        (),
+        True,
+        (),
+    )
 
 
 def test_nothing_is_taken_over_once_ecs_is_back_at_the_good_version():
@@ -263,7 +303,16 @@ def test_a_skipped_rule_stays_skipped_only_if_the_operator_resumes_that_deployme
 
 def test_an_alarm_counts_unless_it_fired_before_ecs_began_to_deploy():
     since = {"firing_since": {"old": 99.0, "new": 100.0, "later": 150.0}}
-    assert begun(followed("fix", event=since), "good0 new1 > fix2").excused == ("old",)
-    assert begun(followed("fix", event=since), "good0 new1 > fix2", held(bad=())).excused == ()
-    assert begun(requested(event=since, when_busy="replace"), MIXED).excused == ()
-    assert begun(followed("good", event={"firing_since": {"old": 0.0}})).excused == ()
+    assert begun(followed("fix", event=since), "good0 new1 > fix2").ignored_alarms_and_tasks == (
+        "old",
+    )
+    assert (
+        begun(
+            followed("fix", event=since), "good0 new1 > fix2", held(failed_deployment_ids=())
+        ).ignored_alarms_and_tasks
+        == ()
+    )
+    assert begun(requested(event=since, when_busy="replace"), MIXED).ignored_alarms_and_tasks == ()
+    assert (
+        begun(followed("good", event={"firing_since": {"old": 0.0}})).ignored_alarms_and_tasks == ()
+    )

@@ -1,6 +1,6 @@
 """What the loop knows after an action or an event."""
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.steps import StepKind
@@ -20,8 +20,8 @@ from quorumshift.guard.model.actions import (
 )
 from quorumshift.guard.model.cache import Applied
 from quorumshift.guard.model.journals import Journal
-from quorumshift.guard.model.memory import Compared
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.poll_state import Compared
+from quorumshift.guard.model.state import GuardState
 from tests.guard.knowledge import (
     DEPLOYING,
     HELD,
@@ -43,7 +43,7 @@ FAILURE = Result(1001, error=Transient("down"))
 
 
 def test_an_execution_keeps_the_record_of_an_event():
-    applied = Applied(State(HELD))
+    applied = Applied(GuardState(HELD))
     assert after_event(polling(), applied) == polling(applied=applied, cache={"record": HELD})
     assert after_event(reconciling(), applied) == reconciling(applied=applied)
 
@@ -51,14 +51,22 @@ def test_an_execution_keeps_the_record_of_an_event():
 @rows(
     "action, value, changes",
     {
-        "step": (REMOVAL, None, {"poll": {"steps": (done(StepKind.REMOVE, 1001),)}, "pause": 0}),
+        "step": (
+            REMOVAL,
+            None,
+            {"poll": {"steps": (done(StepKind.REMOVE, 1001),)}, "next_round_seconds": 0},
+        ),
         "renewal": (RenewLocks(("a",), node="s0"), None, {}),
         "identity": (
             Append(Journal.IDENTITY, IDENTITY),
             None,
             {"identity": IDENTITY, "cache": {"identity": IDENTITY}},
         ),
-        "comparison": (CompareCopies(CLUSTER), AGREE, {"memory": {"copies": COMPARED}, "pause": 0}),
+        "comparison": (
+            CompareCopies(CLUSTER),
+            AGREE,
+            {"memory": {"copies": COMPARED}, "next_round_seconds": 0},
+        ),
         "no comparison": (CompareCopies(CLUSTER), None, {}),
         "done": (Append(Journal.DONE, "r-1 held"), None, {"notes": {"done": ("sent done",)}}),
         "execution": (
@@ -91,7 +99,7 @@ def test_a_failed_renewal_of_observed_locks_holds_nothing_up():
 
 def test_a_repeated_step_is_listed_once_and_followed_by_a_pause():
     known = polling(poll={"steps": (done(StepKind.REMOVE, 999),)})
-    assert after_action(known, REMOVAL, Result(1001)) == changed(known, pause=0.5)
+    assert after_action(known, REMOVAL, Result(1001)) == changed(known, next_round_seconds=0.5)
 
 
 def test_only_the_last_hundred_steps_are_kept():
@@ -112,6 +120,9 @@ def test_a_failed_step_says_why_and_is_tried_again(error, progress_at, rule, pau
     known = polling(memory={"progress_at": progress_at})
     why = "remove s1 failed: no"
     after = changed(
-        known, poll={"waits_for": why, "rule": rule}, notes={"failed": (why,)}, pause=pause
+        known,
+        poll={"waits_for": why, "rule": rule},
+        notes={"failed": (why,)},
+        next_round_seconds=pause,
     )
     assert after_action(known, REMOVAL, Result(1001, error=error)) == after

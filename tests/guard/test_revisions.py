@@ -6,17 +6,19 @@ from quorumshift.domain.request.request import Request
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.decisions import revisions
 from quorumshift.guard.model.actions import Deploy, RegisterUnpinned, RegisterWithImage
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import Earlier, State
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import Earlier, GuardState
 from tests.guard.knowledge import execution_data, polling, rows
 from tests.guard.situations import each, record, services, target, version
 
 OLDER, GOOD, NEW, FIX = (version(name).revision for name in ("older", "good", "new", "fix"))
-STATE = State(good=each(version, "good0 good0"), earlier=(Earlier(each(version, "older0 fix0")),))
+STATE = GuardState(
+    good=each(version, "good0 good0"), earlier=(Earlier(each(version, "older0 fix0")),)
+)
 WITHDRAWN = record(
     "new1 new1",
     "good0 good0",
-    status=Status.HELD,
+    status=RecordStatus.HELD,
     held_at=("new1", "new1"),
     withdrawn=each(version, "new1"),
 )
@@ -30,7 +32,11 @@ WITHDRAWN = record(
         "a new image": ({}, {}, {"s0": NEW, "s1": RegisterWithImage(FIX, NEW)}),
         "the same again": ({}, {"to": GOOD}, {"s0": GOOD, "s1": RegisterWithImage(FIX, FIX)}),
         "a rollback": ({}, {"beside": {"s1": OLDER}}, {"s0": NEW, "s1": OLDER}),
-        "a rollback of one": ({}, {"beside": {"s1": OLDER}, "setups": {"s1": ""}}, {"s1": OLDER}),
+        "a rollback of one": (
+            {},
+            {"beside": {"s1": OLDER}, "setups": {"s1": ""}},
+            {"s1": OLDER},
+        ),
     },
 )
 def test_the_other_services_follow_the_request_for_the_first(keys, revision, wanted):
@@ -61,7 +67,7 @@ def test_a_retry_does_not_deploy_twice(text, is_retry, planned):
     {"withdrawn": (WITHDRAWN, {}), "a rollback": (None, {"s0": version("new").setup})},
 )
 def test_a_stored_version_is_deployed_with_its_setup(last, setups):
-    state = State(last, setups={version("new").setup: '{"platformVersion": "1.3.0"}'})
+    state = GuardState(last, setups={version("new").setup: '{"platformVersion": "1.3.0"}'})
     data = execution_data(revision={"setups": setups})
     first = revisions.first_deployments(data, state, services("good0"), {"s0": NEW}, is_retry=False)
     assert first["s0"].parameters == {"platformVersion": "1.3.0"}
@@ -84,20 +90,20 @@ def test_only_what_ecs_deploys_counts_as_updated(last, text, names):
     "fields, poll, names",
     {
         "by a tool": ({}, {}, ["s1"]),
-        "by us": ({"foreign": False}, {}, []),
-        "known as bad": ({"bad": ("new2",)}, {}, []),
-        "a followed rollback": ({"ungated": True}, {}, []),
-        "our rollback": ({"status": Status.ROLLING_BACK}, {"phase": Phase.ROLLING_BACK}, []),
+        "by us": ({"started_externally": False}, {}, []),
+        "known as bad": ({"failed_deployment_ids": ("new2",)}, {}, []),
+        "a followed rollback": ({"ignores_alarms_and_freeze": True}, {}, []),
+        "our rollback": ({"status": RecordStatus.ROLLING_BACK}, {"phase": Phase.ROLLING_BACK}, []),
     },
 )
 def test_a_service_is_judged_when_a_tool_has_just_updated_it(fields, poll, names):
     last = polling(poll=poll, memory={"targets": each(target, "new1")}).poll
     shown = services("good0 > new1 | good0 > new2 | good0")
-    updated = revisions.newly_updated(last, record(**{"foreign": True} | fields), shown)
+    updated = revisions.newly_updated(last, record(**{"started_externally": True} | fields), shown)
     assert [one.name for one in updated] == names
 
 
-BAD = record(good="good0 good0", bad=("new1",))
+BAD = record(good="good0 good0", failed_deployment_ids=("new1",))
 
 
 @rows(
@@ -109,7 +115,7 @@ BAD = record(good="good0 good0", bad=("new1",))
         "only the bad version": (BAD, "new1 | new1", True, NEW),
         "the operator goes on": (BAD, "new1 | good0", False, NEW),
         "the rollback is over": (
-            replace(BAD, status=Status.ROLLED_BACK),
+            replace(BAD, status=RecordStatus.ROLLED_BACK),
             "new1 | good0",
             True,
             NEW,
@@ -149,4 +155,4 @@ def test_a_rollback_leaves_out_the_services_that_run_its_version():
 def test_the_previous_revision_is_the_newest_good_one_that_does_not_run():
     assert revisions.previous(STATE, services("good0 | good0")) == OLDER
     assert revisions.previous(STATE, services("good0 | new1")) == GOOD
-    assert revisions.previous(State(), services("good0")) == ""
+    assert revisions.previous(GuardState(), services("good0")) == ""

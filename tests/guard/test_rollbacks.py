@@ -5,11 +5,11 @@ from dataclasses import replace
 from quorumshift.guard.decisions.rollbacks import attempts, send_back, withdrawals
 from quorumshift.guard.model.actions import Abandon, Deploy, RegisterVersion
 from quorumshift.guard.model.events import Outcome
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from tests.guard.knowledge import rows
 from tests.guard.situations import record, service, version, with_deployment
 
-BAD = record(bad=("new1", "good1"), message="it crashed")
+BAD = record(failed_deployment_ids=("new1", "good1"), message="it crashed")
 SAFE = {"deploymentConfiguration": {"maximumPercent": 100}}
 ABANDON = Abandon(node="s0", why="it crashed")
 DEPLOY = Deploy(
@@ -21,7 +21,7 @@ EITHER = replace(ABANDON, otherwise=DEPLOY, no_newer_than=100)
 def sent_back(text, record=BAD, percentages=None, *, has_twins=False):
     """ECS has completed the deployment of the first task."""
     shown = with_deployment(service(text, desired=1), text.split()[0], rolloutState="COMPLETED")
-    return send_back(State(), record, shown, percentages or {}, has_twins=has_twins)
+    return send_back(GuardState(), record, shown, percentages or {}, has_twins=has_twins)
 
 
 @rows(
@@ -55,7 +55,7 @@ def test_ecs_must_not_resolve_a_tag_anew(good, limit):
 
 def test_a_withdrawal_abandons_the_deployment_and_says_why():
     why = "Withdrawing the deployment before the locks expire, because ECS is not renewing them."
-    assert withdrawals(Outcome(State(), withdraws=("s1",))) == [Abandon(node="s1", why=why)]
+    assert withdrawals(Outcome(GuardState(), withdraws=("s1",))) == [Abandon(node="s1", why=why)]
 
 
 WITH_VOLUME = replace(DEPLOY, parameters={**SAFE, "volumeConfigurations": []})

@@ -7,11 +7,11 @@ from pkgutil import iter_modules
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.messages.headlines import Event, Headline
-from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.gaps import ProtectionGap
 from quorumshift.guard.decisions import duties, routines
 from quorumshift.guard.decisions.duties import steps
 from quorumshift.guard.model import alerts
-from quorumshift.guard.model.knowledge import Knowledge, Notes, Reading
+from quorumshift.guard.model.loop_context import LazyInput, LoopContext, Notes
 from quorumshift.guard.model.notifications import (
     DeploymentSeen,
     FailedLate,
@@ -20,13 +20,13 @@ from quorumshift.guard.model.notifications import (
     NodesDue,
     NotGuarded,
     Notify,
-    Over,
     QuorumLost,
+    ResolveAlert,
     SnapshotMissing,
     UnlockChanged,
     Waits,
 )
-from quorumshift.guard.model.state import State, Watch
+from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.observer import Observer
 from quorumshift.guard.views.messages import word
 from tests.guard.knowledge import (
@@ -44,7 +44,7 @@ from tests.sample import SETTINGS
 
 
 def test_each_reading_has_a_method_of_the_observer():
-    readings = {name for name, value in vars(Knowledge).items() if isinstance(value, Reading)}
+    readings = {name for name, value in vars(LoopContext).items() if isinstance(value, LazyInput)}
     methods = {name for name in vars(Observer) if not name.startswith("_")}
     assert readings == methods - {"begin", "read"}
 
@@ -58,7 +58,7 @@ def test_each_duty_is_in_a_routine():
         for module in modules
         for name, function in inspect.getmembers(module, inspect.isfunction)
         if not name.startswith("_")
-        and function.__annotations__.get("return") in ("Plan", "Plan | None")
+        and function.__annotations__.get("return") in ("DutyResult", "DutyResult | None")
     }
     listed = (value for value in vars(routines).values() if isinstance(value, routines.Routine))
     assert defined == {duty for routine in listed for duty in routine.duties}
@@ -71,10 +71,10 @@ def test_each_message_has_a_wording():
         UnlockChanged(UNLOCK, is_on=False),
         NodesDown("s1 is down.", leaderless=True),
         QuorumLost(find_lost_quorum(OUTAGE.facts.observation)),
-        NotGuarded((Gap("code", "It is gone", "look"),)),
+        NotGuarded((ProtectionGap("code", "It is gone", "look"),)),
         HealthChanged("s1 is down.", "look", is_well=False),
         FailedLate(Watch("r-1", 2000), "s1 is down.", "look"),
-        Over(alerts.OUTAGE, 900),
+        ResolveAlert(alerts.OUTAGE, 900),
         DeploymentSeen("It has ended.", lost_quorum=True),
         SnapshotMissing("S3 refused it"),
         NodesDue("AWS retires s1."),
@@ -99,5 +99,5 @@ def test_the_schedule_renews_the_locks_before_all_else():
 def test_the_routine_without_the_table_is_given_all_that_it_would_read_there(known, identity):
     known = changed(known, notes={"has_renewed": True, "tried_steps": (step(StepKind.LOCK),)})
     given = routines.without_table(known, (StepKind.LOCK,))
-    assert given.readings == {"state": State(), "identity": identity}
+    assert given.inputs == {"state": GuardState(), "identity": identity}
     assert given.notes == Notes(allowed_steps=(StepKind.LOCK,), has_renewed=True)

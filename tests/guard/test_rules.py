@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.maintenance.plan import (
     Circumstances,
@@ -19,7 +19,7 @@ from quorumshift.domain.maintenance.plan import (
     Placement,
     plan_due,
 )
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions import copies
 from quorumshift.guard.decisions.nodes import next_move
 from quorumshift.guard.model.services import ServiceTasks
@@ -30,7 +30,7 @@ LATER = 10**6
 NAMES = ("b1", "b2", "b3")
 
 
-def facts(down=(), membership=Membership.CONFIRMED, **changes):
+def facts(down=(), membership=MemberListSource.CONFIRMED, **changes):
     """Three locked voters, of which b1 leads, so b2 is next. ``changes``: address → its fields."""
 
     def changed(node):
@@ -72,7 +72,7 @@ def test_twins():
 
 
 def test_cluster_unknown():
-    assert held_by(facts(membership=Membership.UNKNOWN)) is Rule.CLUSTER_UNKNOWN
+    assert held_by(facts(membership=MemberListSource.UNKNOWN)) is Rule.CLUSTER_UNKNOWN
 
 
 def test_bad_version():
@@ -100,7 +100,7 @@ def test_copy_alarm():
 
 
 def test_no_room():
-    seen = facts(b3={"says": {"no_room": "is full"}})
+    seen = facts(b3={"says": {"no_space_reason": "is full"}})
     assert held_by(seen, services(current=["b3"])) is Rule.NO_ROOM
 
 
@@ -155,5 +155,7 @@ def test_a_replacement_that_has_time_waits_while_new_tasks_fail(failing, rule):
 
 @pytest.mark.parametrize(("deadline", "has_time"), [(None, True), (1500.0, True), (1499.0, False)])
 def test_there_is_time_for_a_bake_if_each_node_still_meets_its_deadline(deadline, has_time):
-    nodes = tuple(DueVoter(name, name, name, Due.RETIRING, deadline) for name in NAMES[:2])
+    nodes = tuple(
+        DueVoter(name, name, name, ReplacementReason.RETIRING, deadline) for name in NAMES[:2]
+    )
     assert DuePlan(1000.0, nodes).has_time(300, 100) is has_time

@@ -8,7 +8,7 @@ from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, answered
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.guard.decisions import verdict
-from quorumshift.guard.decisions.gates import Progress, approval_to_ask, closed_gates, stops_bake
+from quorumshift.guard.decisions.gates import GateContext, approval_to_ask, closed_gates, stops_bake
 from quorumshift.guard.decisions.rules import (
     RISKS_OF_SKIPPING,
     RULES,
@@ -17,7 +17,7 @@ from quorumshift.guard.decisions.rules import (
     place_of,
     row_of,
 )
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.record import RecordStatus
 from tests.guard.knowledge import (
     BEGUN,
     DEPLOYING,
@@ -74,26 +74,26 @@ def progress(observation=DEPLOYING, **changes):
     known = polling(
         observation, memory={"left": 2, "targets": RUNNING.targets, "steady_since": 990}
     )
-    return Progress(observation, changed(known, **changes).poll, observation.record)
+    return GateContext(observation, changed(known, **changes).poll, observation.record)
 
 
 def closed(progress, *skips):
     return {gate.rule: gate.why for gate in closed_gates(progress, skips)}
 
 
-ASKS = replace(RUNNING.mark, approve=(TRAFFIC.name, HANDOVER.name))
+ASKS = replace(RUNNING.metadata, approve=(TRAFFIC.name, HANDOVER.name))
 NO_EXECUTION = {"deployment": reconciling().poll.deployment}
 
 
-def troubled(left=2, status=Status.RUNNING, **poll):
+def troubled(left=2, status=RecordStatus.RUNNING, **poll):
     """Every gate has its cause."""
-    record = replace(HELD, status=status, mark=ASKS, paused="Kim", lacks_snapshot="it is full.")
+    record = replace(HELD, status=status, metadata=ASKS, paused="Kim", lacks_snapshot="it is full.")
     observation = with_state(observed(ONE_NEW, record), unlock=UNLOCK)
     observation = replace(observation, missing=("s3",), frozen="It is Friday")
     fault = verdict.fault("VoterCrashed", "it crashed")
     memory = {
         "left": left,
-        "targets": each(target, "- new1 new1") if status is Status.RUNNING else {},
+        "targets": each(target, "- new1 new1") if status is RecordStatus.RUNNING else {},
         "steady_since": 991,
         "fault": fault,
     }
@@ -120,11 +120,11 @@ def test_the_gates_of_a_deployment_say_why_they_hold_and_the_snapshot_comes_last
     {
         "no cause": (progress(), ""),
         "a rollback": (
-            troubled(status=Status.ROLLING_BACK),
+            troubled(status=RecordStatus.ROLLING_BACK),
             "bad-version unlocked stabilising baking",
         ),
         "no execution": (
-            troubled(status=Status.HELD, **NO_EXECUTION),
+            troubled(status=RecordStatus.HELD, **NO_EXECUTION),
             "service-missing held not-followed stabilising",
         ),
         "no node is left": (troubled(left=0), "bad-version not-followed stabilising checks baking"),
@@ -159,7 +159,7 @@ def test_the_bake_waits_for_the_checks_and_goes_on_during_a_pause():
 
 
 QUESTION = HookResult("Pause", True, "", {TRAFFIC.asks: ""})
-ASKING = observed(BEGUN, replace(RUNNING, mark=ASKS))
+ASKING = observed(BEGUN, replace(RUNNING, metadata=ASKS))
 
 
 @rows(

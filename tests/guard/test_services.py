@@ -7,9 +7,9 @@ import pytest
 
 from quorumshift.domain.errors import MissingResource
 from quorumshift.guard.model.services import (
+    EcsDeploymentRef,
     ServiceState,
     ServiceTasks,
-    Target,
     running_text,
     serving_revision,
     why_twins,
@@ -40,7 +40,7 @@ def test_a_service_without_a_primary_deployment_is_missing():
 
 
 def test_a_deployment_without_an_execution_has_ecss_number():
-    assert Target("ecs-svc/123", "").name == "ecs-svc-123"
+    assert EcsDeploymentRef("ecs-svc/123", "").name == "ecs-svc-123"
 
 
 @pytest.mark.parametrize(

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.guard.model import setups
-from quorumshift.guard.model.state import Earlier, State
+from quorumshift.guard.model import service_settings
+from quorumshift.guard.model.state import Earlier, GuardState
 from tests.guard.situations import record, service, version, with_deployment
 from tests.guard.test_state import state
 
@@ -20,7 +20,7 @@ def test_a_setup_is_stored_in_order_and_without_its_empty_parts():
     described = {**OLD, "loadBalancers": [{"b": [2, 1], "a": 2}, {"a": 1}]}
     primary = {**NEW, "id": "good1", CONNECT: {"enabled": False}, "networkConfiguration": {}}
     stored = '{"loadBalancers":[{"a":1},{"a":2,"b":[1,2]}],"platformVersion":"1.4.0"}'
-    assert setups.read(described, primary) == stored
+    assert service_settings.read(described, primary) == stored
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ def test_a_setup_is_stored_in_order_and_without_its_empty_parts():
     ],
 )
 def test_a_rollback_names_each_part_that_has_changed(now, wanted, parameters):
-    assert setups.parameters(json.dumps(now), json.dumps(wanted)) == parameters
+    assert service_settings.parameters(json.dumps(now), json.dumps(wanted)) == parameters
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ USED = {"s0": BEFORE.version}
     ],
 )
 def test_a_setup_is_kept_while_a_stored_version_has_it(fields, parameters):
-    known = replace(state(), setups=State().with_good_versions([BEFORE]).setups, **fields)
+    known = replace(state(), setups=GuardState().with_good_versions([BEFORE]).setups, **fields)
     assert (
         known.with_good_versions([AFTER]).parameters_for(AFTER, BEFORE.version.setup) == parameters
     )
@@ -92,7 +92,7 @@ def test_a_setup_is_kept_while_a_stored_version_has_it(fields, parameters):
     ],
 )
 def test_a_rejected_rollback_is_retried_with_fewer_settings(names, restores_revision, omitted):
-    retries = setups.omissions(names.split(), restores_revision=restores_revision)
+    retries = service_settings.omissions(names.split(), restores_revision=restores_revision)
     assert [" ".join(retry) for retry in retries] == omitted
 
 

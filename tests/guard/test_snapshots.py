@@ -12,10 +12,10 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import snapshots
 from quorumshift.guard.decisions.duties.deployment import outdate_snapshot, store_snapshot
 from quorumshift.guard.model.actions import Result, SaveSnapshot
+from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.events import SnapshotOutdated, SnapshotTried
-from quorumshift.guard.model.plan import Plan
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import State, Watch
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.starting import save_snapshot
 from tests.guard.knowledge import (
     BEGUN,
@@ -51,7 +51,7 @@ def test_the_first_snapshot_is_kept_if_a_new_node_has_joined_during_the_wait():
         cache={"record": LACKING},
         memory={"outdated_snapshot": SAVED.at, "checked": ("s2/new1/0",)},
     )
-    assert store_snapshot(known) == Plan(known, change=SnapshotTried("r-1", ""))
+    assert store_snapshot(known) == DutyResult(known, change=SnapshotTried("r-1", ""))
 
 
 FAILED = SavedSnapshot(error="full", at=880.0)
@@ -60,7 +60,7 @@ OUTDATED = {"outdated_snapshot": 880.0}
 
 def test_the_cause_of_a_failed_snapshot_is_stored():
     known = polling(invocation={"snapshot": FAILED}, cache={"record": LACKING})
-    assert store_snapshot(known) == Plan(known, change=SnapshotTried("r-1", "full"))
+    assert store_snapshot(known) == DutyResult(known, change=SnapshotTried("r-1", "full"))
 
 
 @rows(
@@ -85,7 +85,7 @@ PAUSED = polling(invocation={"snapshot": SAVED}, poll={"rule": Rule.PAUSED})
 def test_a_long_wait_before_the_first_node_outdates_the_snapshot_once(rule):
     known = changed(PAUSED, poll={"rule": rule, "steps": (done(StepKind.LOCK, 950),)})
     plan = outdate_snapshot(known)
-    assert plan == Plan(changed(known, memory=OUTDATED), change=SnapshotOutdated("r-1"))
+    assert plan == DutyResult(changed(known, memory=OUTDATED), change=SnapshotOutdated("r-1"))
     assert outdate_snapshot(plan.known) is None
 
 
@@ -145,7 +145,7 @@ def test_a_failed_snapshot_refuses_only_a_request_to_a_healthy_cluster(keys, may
     },
 )
 def test_the_snapshot_of_an_unfinished_deployment_is_kept(last, text, follows, keeps):
-    state = State(last, RUNNING.versions)
+    state = GuardState(last, RUNNING.versions)
     data = execution_data(follow=follows)
     assert snapshots.keeps_earlier_snapshot(data, state, services(text), 1000) is keeps
 
@@ -159,8 +159,10 @@ def test_the_snapshot_of_an_unfinished_deployment_is_kept(last, text, follows, k
     },
 )
 def test_a_change_that_goes_from_service_to_service_keeps_its_first_snapshot(foreign, now, keeps):
-    last = record("new1", "good0 good0", tried="new1", edits=("image",), foreign=foreign)
-    last = replace(last, status=Status.SUCCEEDED)
-    state = State(last, each(version, "new1 good0"), watch=Watch("r-1", 2000))
+    last = record(
+        "new1", "good0 good0", target_versions="new1", edits=("image",), started_externally=foreign
+    )
+    last = replace(last, status=RecordStatus.SUCCEEDED)
+    state = GuardState(last, each(version, "new1 good0"), watch=Watch("r-1", 2000))
     shown = services("new1 | good0 > new2")
     assert snapshots.keeps_earlier_snapshot(execution_data(follow=True), state, shown, now) is keeps

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.guard.decisions.change.comparison import left_behind
 from quorumshift.guard.decisions.change.history import accept_as_good
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import Observed
-from quorumshift.guard.model.record import Status
-from quorumshift.guard.model.state import Earlier, State, Watch
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import Earlier, GuardState, Watch
 from quorumshift.guard.model.versions import Image, Version
 from tests.guard.situations import (
     each,
@@ -31,11 +31,13 @@ FAILED = Watch("r-1", 2000.0, failure="a task stopped")
 def state(good="good0", *earlier, pins="", **fields):
     """``earlier``: newest first."""
     before = (Earlier(each(version, one)) for one in earlier)
-    return State(good=each(version, good), earlier=tuple(before), pins=each(target, pins), **fields)
+    return GuardState(
+        good=each(version, good), earlier=tuple(before), pins=each(target, pins), **fields
+    )
 
 
 def test_a_record_alone_knows_the_good_version():
-    assert State.of(record()) == state(record=record(), serial=0)
+    assert GuardState.of(record()) == state(record=record(), serial=0)
 
 
 @pytest.mark.parametrize(
@@ -53,14 +55,16 @@ def test_a_deployment_needs_an_execution_unless_it_is_done_and_good(text, change
 
 
 def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_at_once():
-    last = record("new1 -", status=Status.SUPERSEDED, held_at=("new1", "good0"))
+    last = record("new1 -", status=RecordStatus.SUPERSEDED, held_at=("new1", "good0"))
 
     def changed(last, text="good2 | good0"):
         return state("good0 good0", record=last).changed(services(text))
 
     assert changed(last) == each(target, "good2 -")
     assert changed(last, "good2 | fix3") == each(target, "- fix3")
-    assert changed(replace(last, held_at=())) == changed(replace(last, status=Status.HELD)) == {}
+    assert (
+        changed(replace(last, held_at=())) == changed(replace(last, status=RecordStatus.HELD)) == {}
+    )
 
 
 @pytest.mark.parametrize(
@@ -90,7 +94,11 @@ def test_an_unpinned_sidecar_may_have_any_digest_then():
 
 @pytest.mark.parametrize(
     ("status", "later", "asks"),
-    [(Status.ROLLING_BACK, 29, False), (Status.ROLLING_BACK, 30, True), (Status.HELD, 29, True)],
+    [
+        (RecordStatus.ROLLING_BACK, 29, False),
+        (RecordStatus.ROLLING_BACK, 30, True),
+        (RecordStatus.HELD, 29, True),
+    ],
 )
 def test_in_the_first_half_minute_of_a_rollback_it_may_be_our_own(status, later, asks):
     pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
@@ -103,7 +111,7 @@ def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replac
     later, ours
 ):
     pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
-    known = replace(state(record=record(back="pin2")), pins=pins)
+    known = replace(state(record=record(rollback_deployments="pin2")), pins=pins)
     assert known.with_good_versions(services("pin2")).pins["s0"].id == ours
 
 
@@ -115,9 +123,9 @@ def test_the_ways_back_are_the_good_versions_that_ecs_does_not_head_for():
     assert (ways(known, "good1"), ways(known, "new2")) == (["older0"], ["good1", "older0"])
     assert ways(known, "new2 | new2") == []
     assert ways(replace(known, record=record()), "good1 > copy2") == ["older0"]
-    held = replace(known, record=record(status=Status.HELD, held_at=("copy2",)))
+    held = replace(known, record=record(status=RecordStatus.HELD, held_at=("copy2",)))
     assert ways(held, "good1 > copy2") == ["good1", "older0"]
-    held = replace(known, record=record(status=Status.HELD, held_at=("older2",)))
+    held = replace(known, record=record(status=RecordStatus.HELD, held_at=("older2",)))
     assert ways(held, "good1 > older2") == ["good1"]
 
 
@@ -167,7 +175,7 @@ def migrated(text, status=None, *, revision="good0", **fields):
     """The good version of a guard whose record, if it has one, names only revisions."""
     only = {"s0": Version(version(revision).revision)}
     last = status and replace(record(status=status, **fields), versions=only)
-    return State(last).with_good_versions(services(text)).good["s0"]
+    return GuardState(last).with_good_versions(services(text)).good["s0"]
 
 
 def test_a_new_guard_takes_what_serves_for_good():
@@ -181,13 +189,13 @@ def test_a_new_guard_takes_what_serves_for_good():
 @pytest.mark.parametrize(
     ("text", "status", "more", "good"),
     [
-        ("good0:stopping new1 > new1", Status.RUNNING, {}, of_task("good0")),
-        ("good0:stopping new1 > new1", Status.HELD, {"held_at": ("new1",)}, of_task("good0")),
-        ("good0:stopping new1 > fix2", Status.SUPERSEDED, {}, of_task("good0")),
-        ("good0:stopping new1 > new1", Status.SUPERSEDED, {}, version("new1")),
-        ("good0:stopping new1 > fix2", Status.SUCCEEDED, {}, of_task("new1")),
-        ("moved1 good0 > moved1", Status.RUNNING, {"targets": "moved1"}, of_task("good0")),
-        ("moved1", Status.RUNNING, {"targets": "moved1"}, Version("arn/app:1")),
+        ("good0:stopping new1 > new1", RecordStatus.RUNNING, {}, of_task("good0")),
+        ("good0:stopping new1 > new1", RecordStatus.HELD, {"held_at": ("new1",)}, of_task("good0")),
+        ("good0:stopping new1 > fix2", RecordStatus.SUPERSEDED, {}, of_task("good0")),
+        ("good0:stopping new1 > new1", RecordStatus.SUPERSEDED, {}, version("new1")),
+        ("good0:stopping new1 > fix2", RecordStatus.SUCCEEDED, {}, of_task("new1")),
+        ("moved1 good0 > moved1", RecordStatus.RUNNING, {"targets": "moved1"}, of_task("good0")),
+        ("moved1", RecordStatus.RUNNING, {"targets": "moved1"}, Version("arn/app:1")),
     ],
 )
 def test_during_a_deployment_the_record_names_the_good_revision(text, status, more, good):
@@ -196,8 +204,8 @@ def test_during_a_deployment_the_record_names_the_good_revision(text, status, mo
 
 def test_what_was_stored_of_it_stays_until_a_task_tells_more():
     stored = {"s0": Version("arn/app:1", (Image("", "", "sha256:good"),))}
-    assert State(good=stored).with_good_versions(services("new1")).good == stored
-    assert State(good=stored).with_good_versions(services("good0 new1 > new1")).good[
+    assert GuardState(good=stored).with_good_versions(services("new1")).good == stored
+    assert GuardState(good=stored).with_good_versions(services("good0 new1 > new1")).good[
         "s0"
     ] == of_task("good0")
     assert state().with_good_versions(services("moved1")).good["s0"] == version("good0")
@@ -210,7 +218,7 @@ def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
     last = record(before={"s0": "arn/app:4"})
     before, versions = {"s0": "arn/app:4", "s1": "arn/app:0"}, each(version, "good0 older0")
     assert known(last) == replace(last, before=before, versions=versions)
-    assert known(done := replace(last, status=Status.SUCCEEDED)) == done
+    assert known(done := replace(last, status=RecordStatus.SUCCEEDED)) == done
     assert known(full := replace(last, versions=versions)) == full
 
 
@@ -218,9 +226,9 @@ def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
     ("known", "text", "pins"),
     [
         (state("pin1"), "pin1", "pin1"),
-        (state(record=record(back="pin2")), "pin2", "pin2"),
+        (state(record=record(rollback_deployments="pin2")), "pin2", "pin2"),
         (state(record=record("pin2")), "pin2", "pin2"),
-        (state(record=record("pin2", foreign=True)), "pin2", ""),
+        (state(record=record("pin2", started_externally=True)), "pin2", ""),
         (state(pins="pin1"), "pin2", "pin1"),
         (state(pins="pin1"), "good2", ""),
     ],
@@ -259,7 +267,7 @@ def test_a_rollback_undoes_a_service_that_caught_up_together_with_the_others(tex
 def test_a_stale_fingerprint_of_a_revision_is_no_change_and_is_renewed(text, settings):
     stale = replace(version("good0"), settings="stale")
     assert not stale.differs(version("good1"))
-    known = State.of(record(versions={"s0": stale})).with_good_versions(services(text))
+    known = GuardState.of(record(versions={"s0": stale})).with_good_versions(services(text))
     assert known.good["s0"].settings == known.record.good("s0").settings == settings
 
 
@@ -274,6 +282,8 @@ def test_a_state_of_0_4_0_is_read_and_written_back_whole():
     """That release's own serializer has written the file."""
     item = json.loads(Path(__file__).with_name("state-0.4.0.json").read_text())
     assert leaves(item).keys() >= {"/record/bakes", "/record/earlier/0", "/earlier/0/undone"}
-    known = advance(from_json(State, item), Observed("r-1"), situation("good0 new1 > new1")).state
-    assert known.record.tried == each(version, "new1")
+    known = advance(
+        from_json(GuardState, item), Observed("r-1"), situation("good0 new1 > new1")
+    ).state
+    assert known.record.target_versions == each(version, "new1")
     assert leaves(to_json(known)).items() >= leaves(item).items()

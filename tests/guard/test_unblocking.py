@@ -5,19 +5,19 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.deployment.progress import EndedBy, TaskFailure
-from quorumshift.domain.rules import Due, DueNode, Gate, Rule
+from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
 from quorumshift.guard.decisions import baking, unblocking, verdict
 from quorumshift.guard.decisions.advice import if_held, next_step
-from quorumshift.guard.model.memory import Memory, Poll
 from quorumshift.guard.model.moves import Move
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.poll_state import PollHistory, PollState
+from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.unlocking import Unlock
 from tests.guard.observations import DOWN, UNLOCKED, observation, says
 from tests.guard.test_decision import BEGUN, OLD, ONE, STATIC, decided, step, three, turned
 from tests.guard.test_outage import ALONE, DECLARED, SAID, TWO
 
 FULL = {"n0": says(alarms=("NOSPACE",))}
-WAITING = Move("", due=(DueNode("n0", Due.OUTDATED, Rule.NO_ROOM),))
+WAITING = Move("", due=(DueNode("n0", ReplacementReason.OUTDATED, Rule.NO_ROOM),))
 FIRST_ONLY = "good0 > new1 | good0 | good0"
 
 
@@ -33,7 +33,7 @@ FIRST_ONLY = "good0 > new1 | good0 | good0"
     ],
 )
 def test_an_outage_must_outlast_an_election_or_a_restart(memory, nodes, is_outage):
-    assert unblocking.is_outage(observation(ONE, **nodes), Memory(0.0, **memory)) is is_outage
+    assert unblocking.is_outage(observation(ONE, **nodes), PollHistory(0.0, **memory)) is is_outage
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_an_outage_must_outlast_an_election_or_a_restart(memory, nodes, is_outag
 )
 def test_each_lasting_rule_has_a_command_while_writes_are_rejected(rule, move, nodes, command):
     advice = unblocking.advice(
-        observation(ONE, **nodes), Memory(0.0), rule and Gate(rule, ""), move
+        observation(ONE, **nodes), PollHistory(0.0), rule and Gate(rule, ""), move
     )
     assert f"`{command}`" in advice if command else advice == ""
 
@@ -69,7 +69,7 @@ def test_the_poll_carries_both():
 
 
 def test_without_a_ready_node_an_unlock_is_only_offered_for_a_waiting_deployment():
-    memory = Memory(0.0, none_ready_since=1.0)
+    memory = PollHistory(0.0, none_ready_since=1.0)
     assert unblocking.advice(observation(OLD), memory, None, Move("")) == unblocking.READ_LOGS
     assert "`unlock s0`" in unblocking.advice(observation(ONE, three()), memory, None, WAITING)
 
@@ -87,7 +87,7 @@ def test_without_a_ready_node_an_unlock_is_only_offered_for_a_waiting_deployment
     ],
 )
 def test_a_healthy_node_is_only_unlocked_if_the_cluster_is_down(text, targets, nodes, unlocks):
-    advice = next_step(observation(text, three(targets, foreign=True), **nodes), STATIC)
+    advice = next_step(observation(text, three(targets, started_externally=True), **nodes), STATIC)
     assert ("`quorumshift unlock s0`" in advice) is unlocks
 
 
@@ -100,7 +100,9 @@ def test_a_healthy_node_is_only_unlocked_if_the_cluster_is_down(text, targets, n
     ],
 )
 def test_a_serial_tool_is_pointed_at_the_broken_node(text, foreign, advice):
-    assert advice in next_step(observation(text, three("new1", foreign=foreign), n1=DOWN), STATIC)
+    assert advice in next_step(
+        observation(text, three("new1", started_externally=foreign), n1=DOWN), STATIC
+    )
 
 
 @pytest.mark.parametrize(
@@ -127,7 +129,7 @@ def test_replace_is_not_recommended_twice(exited, desired, is_second_try):
     ],
 )
 def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_fix):
-    held = turned(status=Status.HELD, ended_by=EndedBy.CHECK, **fields)
+    held = turned(status=RecordStatus.HELD, ended_by=EndedBy.CHECK, **fields)
     advice = if_held(observation(text, held, **nodes), STATIC)
     assert ("didn't recover on the old version" in advice) is needs_fix
 
@@ -137,7 +139,7 @@ def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_
     [
         (BEGUN, {}, SAID, None, True),
         (BEGUN, {"down_since": 971.0}, SAID, None, False),
-        (BEGUN, {"blameless": False}, SAID, None, False),
+        (BEGUN, {"outage_is_unrelated": False}, SAID, None, False),
         (BEGUN, {}, TWO | {"n0": DOWN}, None, False),
         (BEGUN, {}, TWO | {"n0": DOWN}, Unlock(990, 2000, {"s0": ()}), True),
         ("good0 > new1 | good0 > new1 | fix0 > new1", {}, SAID, None, False),
@@ -146,10 +148,10 @@ def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_
 def test_an_outage_counts_against_the_old_version_once_confirmed(
     text, memory, nodes, unlock, is_down
 ):
-    record = three(unproven=("fix0",))
+    record = three(leftover_deployment_ids=("fix0",))
     seen = observation(text, record, **nodes)
     seen = replace(seen, state=replace(seen.state, unlock=unlock))
-    memory = Memory(0.0, **{"blameless": True, "down_since": 970.0} | memory)
+    memory = PollHistory(0.0, **{"outage_is_unrelated": True, "down_since": 970.0} | memory)
     assert verdict.is_old_version_down(memory, seen, record) is is_down
 
 
@@ -158,14 +160,14 @@ def test_an_outage_counts_against_the_old_version_once_confirmed(
     [
         pytest.param(turned(), (), {"s2/new1/0"}, id="a rollback"),
         pytest.param(turned(old_version_was_down=True), (), set(), id="the old version was down"),
-        pytest.param(turned(tried="new1 tuned1"), (), set(), id="different values"),
+        pytest.param(turned(target_versions="new1 tuned1"), (), set(), id="different values"),
         pytest.param(turned(), (TaskFailure("task", "it exited"),), set(), id="it fails too"),
         pytest.param(three(), (), set(), id="a deployment"),
     ],
 )
 def test_a_healthy_node_skips_the_bake_only_for_a_trusted_rollback(record, failures, exempt):
     seen = observation("good0 | good2 | new1 > good2", record)
-    poll = replace(Poll.without_execution(1000.0), failures=failures)
+    poll = replace(PollState.without_execution(1000.0), failures=failures)
     assert baking.exempt(seen, poll, record) == exempt
 
 

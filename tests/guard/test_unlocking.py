@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import ENDED, TAG, WHO_TAG, Unlock, current
 from tests.guard.situations import services
 
@@ -73,7 +73,7 @@ def test_a_service_whose_own_tag_has_run_out_is_locked_again():
 
 
 def test_the_state_heeds_the_tags_until_their_time():
-    state = State().with_unlock_tags(tagged({TAG: "until:2000 tasks:all"})[::-1], 1000.0)
+    state = GuardState().with_unlock_tags(tagged({TAG: "until:2000 tasks:all"})[::-1], 1000.0)
     assert (state.unlocked(1999.0), state.unlocked(2000.0)) == (
         Unlock(1000, 2000, {"s0": ()}),
         None,

@@ -4,15 +4,22 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase, Rule
 from quorumshift.guard.decisions import verdict
-from quorumshift.guard.model.memory import Bake, Compared, DoneStep, Memory, Poll, Trouble
-from quorumshift.guard.model.observation import Limits
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.observation import GuardSettings
+from quorumshift.guard.model.poll_state import (
+    Bake,
+    Compared,
+    DoneStep,
+    PollHistory,
+    PollState,
+    UnhealthyPeriod,
+)
+from quorumshift.guard.model.record import RecordStatus
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import DEAD, DOWN, OUTSIDE, observation, says
 from tests.guard.situations import each, record, target
@@ -20,7 +27,7 @@ from tests.guard.situations import each, record, target
 MIXED = "good0 good0 new1 > new1"
 OLD, NEW = ("s0/good0/0", "s0/good0/1"), "s0/new1/2"
 TARGETS = each(target, "new1")
-STEADY = Memory(
+STEADY = PollHistory(
     900.0,
     TARGETS,
     (*OLD, NEW),
@@ -32,18 +39,18 @@ STEADY = Memory(
     term=7,
     earlier_alarms=(),
 )
-LIMITS = Limits(managed=True, node_seconds=900, bake_seconds=300, roll_back_others=None)
+LIMITS = GuardSettings(managed=True, node_seconds=900, bake_seconds=300, roll_back_others=None)
 STATIC = replace(LIMITS, managed=False)
 MISSED = {"missed": (NEW,)}
 NOBODY = {"n0": DOWN, "n1": DOWN, "n2": DOWN}
 UNSUPPORTED = {"cluster": {"unsupported": ("It is odd.",)}}
-UNKNOWN = {"cluster": {"membership": Membership.UNKNOWN}}
+UNKNOWN = {"cluster": {"membership": MemberListSource.UNKNOWN}}
 FULL = says(alarms=("NOSPACE", "CORRUPT"))
-RESTORING = {"foreign": True, "ungated": True}
+RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 
 
 def poll(memory=None, **fields):
-    first = Poll.first("r-1", 999.0, 3600, Phase.REPLACING)
+    first = PollState.first("r-1", 999.0, 3600, Phase.REPLACING)
     return replace(first, memory=replace(STEADY, **memory or {}), **fields)
 
 
@@ -108,7 +115,7 @@ def test_an_election_counts_for_five_minutes():
 
 
 def test_a_declared_leader_has_no_term():
-    declared = {"cluster": {"membership": Membership.DECLARED}, "term": 0}
+    declared = {"cluster": {"membership": MemberListSource.DECLARED}, "term": 0}
     assert of_cluster(poll({"term": 0}), **declared) == {}
     assert of_cluster(poll(), **declared)["term"] == 0
 
@@ -151,9 +158,19 @@ def of_version(memory=None, gap=2.0, known=None, **keys):
 
 def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_observation():
     assert (of_version(n2=DOWN), of_version(MISSED)) == (MISSED, {"missed": ()})
-    assert of_version(MISSED, n2=DOWN) == {"troubles": {NEW: Trouble(2.0, 1, 1000.0)}}
-    before = {"troubles": {NEW: Trouble(5.0, 2, 701.0), "gone": Trouble(1.0, 1, 700.0)}, **MISSED}
-    assert of_version(before, 60.0, n2=DOWN) == {"troubles": {NEW: Trouble(15.0, 3, 1000.0)}}
+    assert of_version(MISSED, n2=DOWN) == {
+        "unhealthy_periods": {NEW: UnhealthyPeriod(2.0, 1, 1000.0)}
+    }
+    before = {
+        "unhealthy_periods": {
+            NEW: UnhealthyPeriod(5.0, 2, 701.0),
+            "gone": UnhealthyPeriod(1.0, 1, 700.0),
+        },
+        **MISSED,
+    }
+    assert of_version(before, 60.0, n2=DOWN) == {
+        "unhealthy_periods": {NEW: UnhealthyPeriod(15.0, 3, 1000.0)}
+    }
 
 
 @pytest.mark.parametrize(
@@ -164,7 +181,7 @@ def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_obse
         ({"n1": says(term=8), "n2": says(term=8)}, 0),
         ({"n2": says(term=8)}, 1),
         ({"n0": DOWN, "n2": DOWN}, 1),
-        ({"n0": DOWN, "n2": says(complaint="is sealed")}, 1),
+        ({"n0": DOWN, "n2": says(unhealthy_reason="is sealed")}, 1),
         ({"n2": says(leader=None)}, 1),
     ],
     ids=[
@@ -178,7 +195,9 @@ def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_obse
     ],
 )
 def test_an_election_that_another_node_has_caused_sets_no_bake_back(keys, observations):
-    assert of_version(MISSED, **keys)["troubles"] == {NEW: Trouble(2.0, observations, 1000.0)}
+    assert of_version(MISSED, **keys)["unhealthy_periods"] == {
+        NEW: UnhealthyPeriod(2.0, observations, 1000.0)
+    }
 
 
 def test_a_new_node_misses_no_reply_before_its_vote_nor_while_no_node_answers():
@@ -240,7 +259,7 @@ def test_a_fault_may_have_no_advice():
 
 def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
     back = poll({"elections": (1.0, 2.0, 3.0)}, phase=Phase.ROLLING_BACK)
-    known = record(status=Status.ROLLING_BACK)
+    known = record(status=RecordStatus.ROLLING_BACK)
     assert fault(back, known=known) == ""
     failures = tuple(TaskFailure(str(n), "it exited") for n in range(3))
     assert fault(replace(back, failures=failures), known=known).startswith(
@@ -253,8 +272,8 @@ def test_a_rollback_fails_only_by_tasks_that_do_not_start_and_by_time():
     [
         (990.0, record(), STATIC, "TwinsStarted"),
         (991.0, record(), STATIC, ""),
-        (None, record(unfit="it surges"), STATIC, "TwinsStarted"),
-        (None, record(unfit="it surges"), LIMITS, "DeploymentRefused"),
+        (None, record(unguardable_reason="it surges"), STATIC, "TwinsStarted"),
+        (None, record(unguardable_reason="it surges"), LIMITS, "DeploymentRefused"),
         (990.0, record(), LIMITS, "ClusterUnsupported"),
     ],
 )
@@ -315,7 +334,7 @@ def test_a_new_task_that_stops_after_its_vote_has_crashed():
     said = "VoterCrashed: a new task in s0 stopped after it became a voter: it exited, exit code 1"
     assert fault(crashed([NEW]), CRASHED) == fault(crashed([]), CRASHED, n2=DEAD) == said
     assert fault(crashed([]), CRASHED) == fault(crashed([]), MIXED) == ""
-    declared = {"cluster": {"membership": Membership.DECLARED}}
+    declared = {"cluster": {"membership": MemberListSource.DECLARED}}
     found = fault(crashed(["forgotten"], None, "forgotten"), **declared)
     assert found == "VoterCrashed: a new task stopped after it became ready: it exited"
 
@@ -324,12 +343,14 @@ def test_the_way_back_is_not_judged_unless_it_has_left_the_good_version():
     known = record("good2", **RESTORING)
     assert fault(crashed([NEW]), "good2 good2 new1 > good2", known) == ""
     assert fault(crashed([NEW]), "good2 moved3 > moved3", known).startswith("VoterCrashed")
-    assert fault(crashed([NEW]), known=record(ungated=True)).startswith("VoterCrashed")
+    assert fault(crashed([NEW]), known=record(ignores_alarms_and_freeze=True)).startswith(
+        "VoterCrashed"
+    )
 
 
 def test_a_new_voter_may_be_unhealthy_for_a_minute():
     def hanging(seconds, **keys):
-        return fault(poll({"troubles": {NEW: Trouble(seconds)}}), n2=DOWN, **keys)
+        return fault(poll({"unhealthy_periods": {NEW: UnhealthyPeriod(seconds)}}), n2=DOWN, **keys)
 
     said = "VoterUnhealthy: the new voter n2 was unhealthy for 60 s because it"
     assert (hanging(59.0), hanging(60.0)) == ("", f"{said} did not respond")
@@ -357,7 +378,7 @@ def test_a_new_alarm_of_the_cluster_and_three_elections_endanger_it():
 
 
 def test_a_new_node_without_room_counts_unless_the_cluster_had_that_before():
-    full = says(no_room="is full")
+    full = says(no_space_reason="is full")
     assert fault(n2=full) == "CopyNotWhole: the new node n2 is full"
     assert fault(poll({"earlier_alarms": ("NOSPACE",)}), n2=full) == fault(n1=full) == ""
 
@@ -449,9 +470,9 @@ def test_each_bake_adds_to_the_deadline(memory, seconds):
     ("known", "phase", "error"),
     [
         (record(), Phase.FROZEN, "DeploymentsFrozen"),
-        (record(status=Status.ROLLING_BACK), Phase.ROLLING_BACK, "DeadlinePassed"),
+        (record(status=RecordStatus.ROLLING_BACK), Phase.ROLLING_BACK, "DeadlinePassed"),
         (record(ignores_freeze=True), Phase.REPLACING, "DeadlinePassed"),
-        (record(ungated=True), Phase.REPLACING, "DeadlinePassed"),
+        (record(ignores_alarms_and_freeze=True), Phase.REPLACING, "DeadlinePassed"),
         (record(skips=(Rule.FREEZE,)), Phase.REPLACING, "DeadlinePassed"),
     ],
 )

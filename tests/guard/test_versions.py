@@ -4,7 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.guard.model.versions import MINOR, PATCH, Image, OneWay, Version, differ
+from quorumshift.guard.model.versions import (
+    MINOR,
+    PATCH,
+    Image,
+    IrreversibleUpgrades,
+    Version,
+    differ,
+)
 from tests.guard.situations import each, version
 
 GOOD = version("good0")
@@ -87,4 +94,4 @@ def test_clusters_differ_by_any_service_that_both_have():
 )
 def test_an_upgrade_goes_one_way_by_the_numbers_of_its_tag(numbers, old, new, covered):
     old, new = (with_images(SIDECAR, Image("app", name)) for name in (old, new))
-    assert OneWay(("etcd",), numbers, at_first_start=True).covers(old, new) is covered
+    assert IrreversibleUpgrades(("etcd",), numbers, at_first_start=True).covers(old, new) is covered

@@ -2,31 +2,35 @@
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.progress import TaskFailure
-from quorumshift.domain.rules import Due, DueNode, Rule
+from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
 from quorumshift.guard.decisions import waits
 from quorumshift.guard.decisions.verdict import new_nodes
-from quorumshift.guard.model.memory import Memory
+from quorumshift.guard.model.poll_state import PollHistory
 from tests.guard.observations import DOWN, LEARNS, OUTSIDE, observation, says
 from tests.guard.situations import record
 from tests.guard.test_verdict import MIXED, UNKNOWN, poll
 
 OLD, SWAP = "good0 good0 good0 > new1", "good0 good0 good0 new1 > new1"
 PENDING = "good0 good0 new1:pending > new1"
-LAGS, CUT_OFF = says(complaint="lags"), says(complaint="lags", leader=None)
-DECLARED = {"cluster": {"membership": Membership.DECLARED}}
+LAGS, CUT_OFF = says(unhealthy_reason="lags"), says(unhealthy_reason="lags", leader=None)
+DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
 
 
 def due(*rules):
-    return poll(due=tuple(DueNode(f"n{n}", Due.OUTDATED, rule) for n, rule in enumerate(rules)))
+    return poll(
+        due=tuple(
+            DueNode(f"n{n}", ReplacementReason.OUTDATED, rule) for n, rule in enumerate(rules)
+        )
+    )
 
 
 @pytest.mark.parametrize(
     ("reason", "fields", "counts"),
     [
         ("it exited", {}, True),
-        ("it exited", {"excused": ("t",)}, False),
+        ("it exited", {"ignored_alarms_and_tasks": ("t",)}, False),
         ("Capacity is unavailable at this time", {}, False),
         ("RESOURCE:MEMORY", {"edits": ("image",)}, False),
         ("RESOURCE:MEMORY", {"edits": ("image", "memory")}, True),
@@ -101,7 +105,7 @@ def test_a_delay_counts_only_if_the_new_task_may_be_why(text, last, keys, counts
     ],
 )
 def test_only_a_lasting_interruption_restarts_the_wait_for_a_version(interrupted, has_waited):
-    memory = Memory(0.0)
+    memory = PollHistory(0.0)
     for now in sorted({100, 600, 1000, *interrupted}):
         memory = waits.remember_wait(memory, now, awaits=now not in interrupted)
     assert waits.has_waited(memory, 1000, 900) is has_waited

@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.guard.decisions.advice import next_step
 from quorumshift.guard.decisions.watch import observed
-from quorumshift.guard.model.observation import Limits
+from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.state import Watch
 from tests.guard.observations import DOWN, OUTSIDE, observation, says
 
@@ -105,7 +105,7 @@ def test_a_node_that_was_removed_on_purpose_has_not_failed(keys):
     assert found.failure == ""
     assert TASKS[2] not in found.voters
     seen = observation(f"{THREE} new1", at=9000.0, **keys)
-    assert next_step(seen, Limits(True, 900, 0, None)) == ""
+    assert next_step(seen, GuardSettings(True, 900, 0, None)) == ""
 
 
 def test_a_node_that_has_lost_its_seat_without_a_successor_has_failed():

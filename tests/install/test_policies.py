@@ -14,11 +14,11 @@ from infra.permissions.callers import COMMANDS, ROLLING
 from quorumshift.config import load
 from quorumshift.doctor.diagnose import all_queries
 from quorumshift.guard.model import unlocking
-from quorumshift.install.key import for_creator, kept_from, with_statements
+from quorumshift.install.kms_key import for_creator, kept_from, with_statements
 from quorumshift.install.lookups import LookedUp
-from quorumshift.install.parts import parts_of
 from quorumshift.install.permissions import denied_actions
 from quorumshift.install.policies import Policies
+from quorumshift.install.policy_splitting import parts_of
 from tests import synthesized
 from tests.adapters.aws.api import Api, refusal
 from tests.cli.accounts import ACCOUNT

@@ -5,7 +5,7 @@ import fnmatch
 import pytest
 from policy_sentry.shared.iam_data import get_service_prefix_data
 
-from quorumshift.install.parts import MANAGED, size
+from quorumshift.install.policy_splitting import MANAGED, size
 from quorumshift.selftest.names import RunNames
 from quorumshift.selftest.policy import selftest_policy
 from tests.install.test_policies import PREFIX, allows, needed

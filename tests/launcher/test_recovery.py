@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.adapters.control_port import RecoveryPort
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -30,7 +30,7 @@ def have(data: bool, *addresses: str) -> bool:
 
 def leads_alone(address: str) -> bool:
     seen = EtcdRaft().observe([address])
-    confirmed = seen.membership is Membership.CONFIRMED
+    confirmed = seen.membership is MemberListSource.CONFIRMED
     return confirmed and [member.address for member in seen.members] == [address]
 
 

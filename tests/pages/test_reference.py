@@ -11,7 +11,7 @@ import pytest
 from infra.permissions import callers
 from quorumshift.config import load
 from quorumshift.domain.deployment.checks import Answer, event, read_answer
-from quorumshift.domain.deployment.progress import Deployment, Progress, Traffic
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, Traffic
 from quorumshift.domain.messages.execution import ExecutionResult
 from tests.pages.blocks import ROOT, blocks
 from tests.pages.reference import GENERATED, command_parsers
@@ -84,7 +84,10 @@ def test_the_function_gets_what_the_page_says() -> None:
     told = json.loads(_BLOCKS["json"])
     service, revision = told["taskDefinition"].split(":")
     rollout = Deployment(
-        told["deployment"], Progress.RUNNING, traffic=Traffic(90, 10), revision=int(revision)
+        told["deployment"],
+        DeploymentStatus.RUNNING,
+        traffic=Traffic(90, 10),
+        revision=int(revision),
     )
     assert event(service, service, told["testUrl"], rollout) == told
 

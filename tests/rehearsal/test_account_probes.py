@@ -24,9 +24,9 @@ from quorumshift.cli.main import main
 from quorumshift.probe.account import AccountProbes
 from quorumshift.probe.questions import QUESTIONS, ROLLING
 from quorumshift.probe.rolling import RollingProbes
+from quorumshift.probe.sandbox.infrastructure import PORT, Builder, Removals
 from quorumshift.probe.sandbox.rolling import RollingSandbox
 from quorumshift.probe.sandbox.service import EcsSandbox
-from quorumshift.probe.sandbox.surroundings import PORT, Builder, Removals
 from quorumshift_rehearsal.samples import ETCD
 from tests.pages.programs import refusal
 from tests.report.matching import fitting

@@ -15,8 +15,8 @@ from awsstage.lambdas.engine import LambdaEngine
 from awsstage.lambdas.environment import Outcome
 from awsstage.server import EmbeddedAws
 from quorumshift.config import load
-from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.serialization import to_json
 from quorumshift_rehearsal.faults.aftermath import Aftermath
 from quorumshift_rehearsal.faults.injector import FaultInjector, NeverCame, changed
 from quorumshift_rehearsal.faults.interruptions import Interruptions

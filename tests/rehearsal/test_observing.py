@@ -16,7 +16,7 @@ from awsstage.core.processes import die_with_parent
 from awsstage.core.quick import import_moto
 from awsstage.stage import Stage
 from awsstage.testing.isolation import NO_ACCOUNT
-from quorumshift.domain.observing import NOT_GUARDED
+from quorumshift.domain.observe_only_text import NOT_GUARDED
 from quorumshift_rehearsal.counting.protocols import ETCD_JSON
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.observer import Observer

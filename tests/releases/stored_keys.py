@@ -15,7 +15,6 @@ from quorumshift.cli.waiting import Baseline
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import aliases, key_of, stored_fields
 from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.domain.deployment.ownership import Owner
 from quorumshift.domain.deployment.poll import DeploymentObservation
@@ -25,12 +24,13 @@ from quorumshift.domain.maintenance.notices import Retirement
 from quorumshift.domain.messages.outcome import Outcome
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord
 from quorumshift.domain.request.request import Request
+from quorumshift.domain.serialization import aliases, key_of, stored_fields
 from quorumshift.guard.aws.setup_backup import SetupBackup
 from quorumshift.guard.aws.store import _JOURNALS
 from quorumshift.guard.model.alerts import Logged
 from quorumshift.guard.model.journals import Journal
-from quorumshift.guard.model.memory import Poll, Repairing
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.poll_state import PollState, Repairing
+from quorumshift.guard.model.state import GuardState
 from quorumshift.ports.deployments import StartedDeployment
 from quorumshift.updates.model import HealthCheck
 from quorumshift.usecases.periodic import PeriodicResult
@@ -41,7 +41,7 @@ from quorumshift_rehearsal.result import Result
 COMMITTED_LIST = Path(__file__).with_suffix(".txt")
 COMMAND_OUTPUT = {**DOCUMENTS, "rehearse": Result}
 ROOT_TYPES = {
-    "table/state": State,
+    "table/state": GuardState,
     "table/setups": SetupBackup,
     "table/owner": Owner,
     "table/bootstrap": BootstrapRecord,
@@ -60,7 +60,7 @@ ROOT_TYPES = {
     "handover/observation": ClusterState,
     "handover/plan": Iteration,
     "handover/act": StepResult,
-    "guard/observation": Poll,
+    "guard/observation": PollState,
     "guard/repair": Repairing,
     "lambda/keep": PeriodicResult,
     "lambda/health-check": HealthCheck,

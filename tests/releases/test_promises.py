@@ -15,17 +15,17 @@ import pytest
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.functions import ObserveFunction
-from quorumshift.cli.preview import fitted
+from quorumshift.cli.preview import adapt_request_to_stacks
 from quorumshift.config import Deployment, load
 from quorumshift.domain.cluster.health import limited_nodes
-from quorumshift.domain.data import from_json, from_partial_json, stored_fields, to_json
-from quorumshift.domain.deployment.marks import Mark, read_mark
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
 from quorumshift.domain.deployment.ownership import Owner
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.request.request import KEYS
+from quorumshift.domain.serialization import from_json, from_partial_json, stored_fields, to_json
 from quorumshift.guard.aws.setup_backup import SetupBackup
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.journals import Journal
@@ -108,11 +108,17 @@ def test_its_files_load_with_every_value(file):
 @pytest.mark.parametrize(
     ("reader", "text", "means"),
     [
-        (read_mark, "why [quorumshift 0123456789ab r7]", Mark("0123456789ab", 7)),
         (
-            read_mark,
+            parse_metadata,
+            "why [quorumshift 0123456789ab r7]",
+            DeploymentMetadata("0123456789ab", 7),
+        ),
+        (
+            parse_metadata,
             "[quorumshift 0123456789ab r7 over r6 one-way handover-approval]",
-            Mark("0123456789ab", 7, 6, irreversible=True, approve=("before-handover",)),
+            DeploymentMetadata(
+                "0123456789ab", 7, 6, irreversible=True, approve=("before-handover",)
+            ),
         ),
         (read_lock_record, "until:1790000000 before:-", LockRecord(1790000000.0)),
     ],
@@ -217,7 +223,7 @@ def test_a_request_has_only_what_the_stacks_read_or_is_refused(
         release=release and look_at(stored(release)["observe"]).release,
         configuration=SimpleNamespace(deployment=Deployment(**usual)),
     )
-    found, why = fitted(service, asked)
+    found, why = adapt_request_to_stacks(service, asked)
     assert found == sent
     assert bool(why) == bool(refusal)
     assert refusal in why

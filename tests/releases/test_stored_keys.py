@@ -7,7 +7,7 @@ import re
 from dataclasses import field, make_dataclass
 
 from quorumshift import bundle
-from quorumshift.domain.data import stored_as
+from quorumshift.domain.serialization import stored_as
 from tests.releases.stored_keys import COMMITTED_LIST, ROOT_TYPES, build_list, describe_types
 
 DESERIALIZED_TYPE = re.compile(

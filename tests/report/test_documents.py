@@ -16,12 +16,12 @@ from rich.console import Console
 from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.main import main, parser
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.execution import Event, EventType, Execution
+from quorumshift.domain.serialization import to_json
 from quorumshift.report.github import as_markdown
-from quorumshift.report.picture import Picture, scene
 from quorumshift.report.record import as_text, line, record, worth_a_line
 from quorumshift.report.timeline import Timeline
+from quorumshift.report.watch_screen import Picture, scene
 from quorumshift.report.web.page import PageModel, as_html
 from tests.doctor.test_report import TREE, as_json
 from tests.report.matching import misfits

@@ -14,15 +14,15 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState, parse_cluster_state
-from quorumshift.domain.data import from_json
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision
-from quorumshift.domain.handover.path import Situation, present_row
+from quorumshift.domain.handover.path import PlannerInput, present_row
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
 from quorumshift.domain.recovery.repair import imagine_replacement
+from quorumshift.domain.serialization import from_json
 from quorumshift.function_specs import END_THE_LEADER
 from quorumshift.registry import server_kind
 from quorumshift.report.forecast import (
@@ -150,7 +150,7 @@ def check_rows(found: PlanPreview) -> None:
     course = Objective(found.goal, found.dialect, found.policy)
     for row in found.plan.path:
         then = reached(found.observation, row, course)
-        scene = Situation(
+        scene = PlannerInput(
             derive_facts(then, found.dialect, found.policy),
             course.voters(then),
             found.dialect,
@@ -348,7 +348,9 @@ def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObser
     """What is forecast ``now`` for a row at which the cluster stands as it does ``then``."""
     course = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
     row = present_row(
-        Situation(derive_facts(then, ETCD, course.policy), course.voters(then), ETCD, course.policy)
+        PlannerInput(
+            derive_facts(then, ETCD, course.policy), course.voters(then), ETCD, course.policy
+        )
     )
     return reached(now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), course)
 

@@ -17,7 +17,7 @@ from rich.text import Text
 from awsstage.core.world import EventLog
 from quorumshift.cli import service
 from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.errors import ExitCode, broke, say
+from quorumshift.cli.errors import ExitCode, broke, report_exit
 from quorumshift.cli.main import main
 from quorumshift.cli.output import put_out
 from quorumshift.doctor import report as doctor
@@ -37,9 +37,9 @@ from quorumshift.report import pages as status
 from quorumshift.report import record as records
 from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.nodes import node_rows
-from quorumshift.report.picture import Picture, scene
 from quorumshift.report.terminal import canvas
 from quorumshift.report.timeline import Timeline
+from quorumshift.report.watch_screen import Picture, scene
 from quorumshift_rehearsal.views.live import Kept, Log
 from tests.domain.strategies import fleet
 from tests.domain.test_shown import unsafe
@@ -236,7 +236,7 @@ def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
 def test_an_error_a_question_and_bad_usage_are_one_line(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    say("watch", HOSTILE, ExitCode.BROKEN)
+    report_exit("watch", HOSTILE, ExitCode.BROKEN)
     broke("watch", ValueError(HOSTILE))
     with contextlib.suppress(SystemExit):
         main(["watch", "--no-such-option", f"--{HOSTILE}"])

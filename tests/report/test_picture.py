@@ -9,11 +9,11 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import asking_for_handover
-from quorumshift.report.picture import Drawn, Picture, Scene, scene
+from quorumshift.domain.serialization import to_json
 from quorumshift.report.terminal import can_draw, canvas
 from quorumshift.report.timeline import Timeline
+from quorumshift.report.watch_screen import Drawn, Picture, Scene, scene
 from tests.report.recorded import Told, is_as_kept, replayed
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.serialization import from_json
 from quorumshift.registry import server_kind
 from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, preview_handover
 from quorumshift.report.nodes import Nodes

@@ -6,12 +6,12 @@ import re
 
 import pytest
 
-from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.rollback import without_repeated_digest
-from quorumshift.guard.model.record import Record
+from quorumshift.domain.serialization import to_json
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.versions import Image, Version
 from quorumshift.report.record import as_text, record, titled
 from tests.pages.playground import playground
@@ -30,8 +30,10 @@ BAD = version("etcd:bad")
 
 
 def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
-    mark = mark_for("arn:execution", "node:2")
-    saved = Record("r-1", mark, 0, {}, versions={"node-2": GOOD}, tried={"node-2": tried})
+    mark = build_metadata("arn:execution", "node:2")
+    saved = DeploymentRecord(
+        "r-1", mark, 0, {}, versions={"node-2": GOOD}, target_versions={"node-2": tried}
+    )
     cache = {"record": to_json(saved) | dict(stored), "identity": {}}
     data = {
         "nodeByNode": True,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from quorumshift.domain.data import from_json
+from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal.result import (
     Duration,
     Leader,

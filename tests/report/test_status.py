@@ -8,11 +8,11 @@ import pytest
 
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import to_json
-from quorumshift.report.answers import answers
+from quorumshift.domain.serialization import to_json
 from quorumshift.report.nodes import node_rows, node_table
 from quorumshift.report.pages import history_page as history
 from quorumshift.report.pages import last_rollback, status_page, verdict_as_text
+from quorumshift.report.status_summary import answers
 from tests.domain.strategies import fleet
 
 RECORD = {

@@ -9,8 +9,8 @@ import pytest
 
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
+from quorumshift.domain.serialization import to_json
 from quorumshift.report.guard_view import GuardView
 from quorumshift.report.record import (
     HEADS,

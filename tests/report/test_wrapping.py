@@ -10,7 +10,7 @@ from rich.cells import cell_len
 
 from quorumshift.cli.service import tell
 from quorumshift.report.tables import stacked
-from quorumshift.report.wrapping import fitted, folded, shortened, width
+from quorumshift.report.wrapping import shortened, width, wrap_for_terminal, wrap_with_prefix
 
 TERMINAL = SimpleNamespace(isatty=lambda: True)
 
@@ -31,7 +31,7 @@ TERMINAL = SimpleNamespace(isatty=lambda: True)
 )
 def test_what_people_copy_is_never_broken(before, whole, after):
     for columns in range(10, 40):
-        lines = folded("", before + whole + after, columns)
+        lines = wrap_with_prefix("", before + whole + after, columns)
         assert " ".join(lines) == before + whole + after
         assert any(whole in line for line in lines)
         assert all(len(line) <= columns or line.rstrip(",;") == whole for line in lines)
@@ -39,7 +39,7 @@ def test_what_people_copy_is_never_broken(before, whole, after):
 
 @pytest.mark.parametrize(("word", "shown"), [("\x1b[5m", r"\x1b[5m"), ("田中太郎", "田中太郎")])
 def test_a_word_is_measured_as_it_shows(word, shown):
-    assert folded("by ", f"{word} {word}", 16) == [f"by {shown}", f"   {shown}"]
+    assert wrap_with_prefix("by ", f"{word} {word}", 16) == [f"by {shown}", f"   {shown}"]
 
 
 def test_a_shortened_line_has_no_half_address():
@@ -49,8 +49,8 @@ def test_a_shortened_line_has_no_half_address():
 def test_only_a_terminal_gets_sentences_folded(monkeypatch):
     monkeypatch.setenv("COLUMNS", "9")
     text = "one two three\n  percent = 100"
-    assert fitted(text, TERMINAL) == "one two\nthree\n  percent = 100"
-    assert fitted(text, io.StringIO()) == text
+    assert wrap_for_terminal(text, TERMINAL) == "one two\nthree\n  percent = 100"
+    assert wrap_for_terminal(text, io.StringIO()) == text
 
 
 def test_a_page_fits_the_terminal_behind_a_pipe(monkeypatch):

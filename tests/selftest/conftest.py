@@ -10,7 +10,7 @@ SHORTER = {
     "quorumshift.selftest.program.TOGGLE_SECONDS": 10,
     "quorumshift.selftest.observer.PAUSE_SECONDS": 0.3,
     "quorumshift.selftest.locks.WATCH_SECONDS": 2,
-    "quorumshift.probe.sandbox.surroundings.PAUSE_SECONDS": 0.3,
+    "quorumshift.probe.sandbox.infrastructure.PAUSE_SECONDS": 0.3,
 }
 
 

@@ -17,7 +17,7 @@ from awsstage.testing.service import until
 from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.probe.sandbox.surroundings import IMAGE
+from quorumshift.probe.sandbox.infrastructure import IMAGE
 from quorumshift.selftest import sandbox
 from quorumshift.selftest.names import PREFIX, TAG, RunNames
 from quorumshift.selftest.network import choose_network
@@ -89,7 +89,7 @@ def test_it_could_not_run_with_an_image_that_is_missing(typed):
 
 
 def test_a_slow_rollback_and_an_untracked_container_get_warnings(typed, monkeypatch):
-    monkeypatch.setattr("quorumshift.selftest.judge.ROLLBACK_SECONDS", -1)
+    monkeypatch.setattr("quorumshift.selftest.assertions.ROLLBACK_SECONDS", -1)
     monkeypatch.setattr("quorumshift.selftest.locks.HEALTH_SECONDS", 2)
     monkeypatch.setattr("awsstage.ecs.tasks.sidecars.Sidecar.watch", lambda *_: None)
     typed(QUICK)

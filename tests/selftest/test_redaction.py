@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.probe.questions import Left
+from quorumshift.probe.questions import LeftoverResource
 from quorumshift.selftest.redaction import redacted
 from quorumshift.selftest.report import as_markdown
 from quorumshift.selftest.result import (
@@ -33,7 +33,7 @@ def quoting(text):
         tasks=(),
         not_tested=("EC2",),
         stays=(),
-        left=(Left("the role", text, text),),
+        left=(LeftoverResource("the role", text, text),),
         causes=(Cause(CauseKind.DENIED, text),),
         diagnostics=(DiagnosticLog("events", (LogEntry(1, text, 1),), text),),
     )

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities
@@ -54,13 +54,13 @@ class MemoryRaft:
         tell = [one for one in up.values() if one in cluster.voters() and one.up]
         if not tell:
             return RaftView(
-                (), Membership.UNKNOWN, reports, ("No voter returned the member list.",)
+                (), MemberListSource.UNKNOWN, reports, ("No voter returned the member list.",)
             )
         if leads:
-            return RaftView(self._list(cluster.config()), Membership.CONFIRMED, reports)
+            return RaftView(self._list(cluster.config()), MemberListSource.CONFIRMED, reports)
         freshest = max(tell, key=lambda one: (one.term, one.applied))
         local = self._list(cluster.config(freshest.applied))
-        return RaftView(local, Membership.LOCAL, reports, ("no quorum confirmed the list",))
+        return RaftView(local, MemberListSource.LOCAL, reports, ("no quorum confirmed the list",))
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Add a learner."""
@@ -157,7 +157,7 @@ class MemoryRaft:
                 return
         raise Transient(f"Cannot {what}: {'; '.join(seen) or 'no address to ask'}")
 
-    def _report(self, one: MemoryNode, *, leads: bool) -> Report:
+    def _report(self, one: MemoryNode, *, leads: bool) -> MemberStatus:
         """``leads``: whether the cluster has a leader."""
         cluster = self._cluster
         leads = leads and one.up
@@ -166,7 +166,7 @@ class MemoryRaft:
         config = cluster.config(one.applied)
         voters = frozenset(other for other in config if config[other] is RaftRole.VOTER)
         is_voter = cluster.config().get(one.raft_id) is RaftRole.VOTER
-        return Report(
+        return MemberStatus(
             raft_id=one.raft_id,
             term=one.term,
             leader=cluster.leader if leads else None,

@@ -13,7 +13,7 @@ import pytest
 from awsstage.core.block import take_block
 from quorumshift.adapters.connection import MOST_BYTES, NoReply
 from quorumshift.adapters.http import ConnectionPool, post
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.servers.etcd.cluster import EtcdBench
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
@@ -30,7 +30,7 @@ def test_a_look_shakes_hands_with_a_real_etcd_once(
         bench.wait_ready()
         monkeypatch.setattr(ssl.SSLSocket, "do_handshake", lambda it: made.append(it) or shake(it))
         view = EtcdRaft(bench.client, timeout=30).observe(bench.voters)
-    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     ours = [one for one in made if one.server_hostname in bench.voters]
     assert [one.fileno() for one in ours] == [-1], "one, which is closed"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.servers.bench import RaftBench, ids, leader, persist, standings, until
 
@@ -23,7 +23,7 @@ def followers(bench: RaftBench) -> list[str]:
 def test_all_nodes_tell_one_story(bench: RaftBench) -> None:
     view = bench.control.observe([*bench.voters, bench.spare(0)])
 
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert view.unknown == ()
     assert standings(view) == dict.fromkeys(bench.voters, RaftRole.VOTER)
     assert set(view.reports) == set(bench.voters)
@@ -69,7 +69,7 @@ def test_a_node_goes_from_outside_to_leader_and_its_forerunner_goes_out(bench: R
     view = control.observe([*via, new])
     learner = ids(view)[new]
     assert standings(view)[new] is RaftRole.LEARNER
-    assert control.observe([new]).membership is Membership.UNKNOWN
+    assert control.observe([new]).membership is MemberListSource.UNKNOWN
     with pytest.raises(Transient, match=new):
         control.remove(learner, [new])  # a learner serves no change
 
@@ -89,7 +89,7 @@ def test_a_node_goes_from_outside_to_leader_and_its_forerunner_goes_out(bench: R
     persist(bench, lambda: control.remove(ids(view)[old], rest))
     control.remove(ids(view)[old], rest)
     after = control.observe([*via, new])
-    assert after.membership is Membership.CONFIRMED
+    assert after.membership is MemberListSource.CONFIRMED
     assert set(ids(after)) == {*rest, new}
     assert bench.read("before", new) == "1"
     assert bench.write("after", "2", new)
@@ -117,7 +117,7 @@ def test_a_dead_follower_is_seen_and_may_go_but_costs_no_healthy_one(bench: Raft
     bench.crash(dead)
 
     view = control.observe(bench.voters)
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert set(view.reports) == set(bench.voters) - {dead}
     assert leader(view) in view.reports
     with pytest.raises(Transient):
@@ -141,7 +141,7 @@ def test_another_voter_leads_after_the_leader_died(bench: RaftBench) -> None:
     until(bench, "a new leader", lambda: leader(bench.control.observe(rest)) in rest)
 
     view = bench.control.observe(bench.voters)
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert set(view.reports) == set(rest)
     assert min(r.term for r in view.reports.values()) > before.reports[old].term
 
@@ -161,7 +161,7 @@ def test_without_quorum_nothing_is_confirmed_and_nothing_changes(bench: RaftBenc
     until(bench, "the loss of the leader", reports_no_leader)
 
     view = control.observe(bench.voters)
-    assert view.membership is Membership.LOCAL
+    assert view.membership is MemberListSource.LOCAL
     assert ids(view) == members
     assert len(view.unknown) == 1
     for change, whom in (
@@ -174,7 +174,7 @@ def test_without_quorum_nothing_is_confirmed_and_nothing_changes(bench: RaftBenc
 
     bench.crash(last)
     view = control.observe(bench.voters)
-    assert (view.members, view.membership, view.reports) == ((), Membership.UNKNOWN, {})
+    assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
     assert len(view.unknown) == 1
 
 

@@ -6,7 +6,7 @@ from importlib import import_module
 import pytest
 
 from quorumshift import registry
-from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.servers.restore import FILE, Target
 
 SAVED = [

@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.config.checks import OwnCheck, analysis_minutes
 from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, pace
-from quorumshift.domain.deployment.marks import mark_for, read_mark
+from quorumshift.domain.deployment.metadata import build_metadata, parse_metadata
 from quorumshift.domain.errors import (
     ClusterUnsafe,
     ClusterUnsettled,
@@ -226,7 +226,9 @@ def test_create_deployment_applies_the_request_and_a_retry_adopts_the_same_deplo
     assert call["deploymentConfigName"] == config_name
     assert world.deployment.revision == revision
     assert call["description"].startswith("new menu")
-    assert read_mark(call["description"]) == mark_for(EXECUTION["id"], revision, OLD_REVISION)
+    assert parse_metadata(call["description"]) == build_metadata(
+        EXECUTION["id"], revision, OLD_REVISION
+    )
     assert world.deployment.ignores_alarms is ignore_alarms
 
 
@@ -240,7 +242,7 @@ def test_no_deployment_is_created_while_an_earlier_one_moves_votes(world):
 def test_the_deployments_description_records_the_irreversible_and_approval_settings(world):
     world.configure(irreversible=True, approve=("before-handover",))
     world.deploy(until_hook="BeforeInstall")
-    mark = read_mark(world.deployment.description)
+    mark = parse_metadata(world.deployment.description)
     assert mark.irreversible is True
     assert mark.approve == ("before-handover",)
 

@@ -10,10 +10,10 @@ import pytest
 from benchmarks.handover import executions
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import parse_cluster_state
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.serialization import to_json
 from tasks.wiring import evidence
 from tests.crash.scripted import (
     AFTER_BAKE,

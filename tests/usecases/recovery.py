@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 

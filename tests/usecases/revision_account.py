@@ -11,12 +11,12 @@ from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.aws.keep_revision import keep_revision
 from quorumshift.cli.documents import Revision
-from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.marks import describe, mark_for, read_mark
+from quorumshift.domain.deployment.metadata import build_metadata, describe, parse_metadata
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_record_family
 from quorumshift.domain.request.request import parse_request
+from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.stack_settings import ADVICE_LIMIT, StackSettings
 from tasks import register_task_definition
 from tests.adapters.aws.loopback import session
@@ -113,16 +113,21 @@ class Account:
             state["build"] = {"image": self.images.resolve(request["source"]["commit"])}
         found = state["revision"] = register_task_definition.handler(state, None)
         assert found.keys() <= get_type_hints(Revision).keys(), "the schema must name each key"
-        mark = mark_for(
+        mark = build_metadata(
             "e",
             found["to"],
             found["from"],
             irreversible=DeployState.read(state).irreversible,
-            was=found.get("serves", ""),
+            previous_digest=found.get("serves", ""),
         )
-        mark = read_mark(describe("x" * 200, mark))
+        mark = parse_metadata(describe("x" * 200, mark))
         assert mark.unread == ()
-        self.deployed.insert(0, Deployed(mark.revision, mark.over, mark.irreversible, mark.was))
+        self.deployed.insert(
+            0,
+            Deployed(
+                mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest
+            ),
+        )
         self.live = found["to"]
         self.runs = self.images.resolve(self.definitions.image(self.live)).partition("@")[2]
         return SimpleNamespace(

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import mark_leaving
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.ports.tasks import Roster
 from tests.servers.memory_cluster import TICK, MemoryCluster
@@ -46,7 +46,9 @@ class MemoryService:
     """Whether there are green tasks."""
     tasks: dict[str, Task] = field(default_factory=dict)
     """The tasks by address."""
-    rollout: Deployment = field(default_factory=lambda: Deployment(DEPLOYMENT, Progress.RUNNING))
+    rollout: Deployment = field(
+        default_factory=lambda: Deployment(DEPLOYMENT, DeploymentStatus.RUNNING)
+    )
     """The only deployment."""
     deeds: list[str] = field(default_factory=list)
     """What AWS was asked to do, in order."""
@@ -154,11 +156,11 @@ class MemoryService:
     def stop(self, deployment: str) -> None:
         """Stop it."""
         self.deeds.append("stop")
-        self.rollout = replace(self.rollout, progress=Progress.STOPPED)
+        self.rollout = replace(self.rollout, progress=DeploymentStatus.STOPPED)
 
     def active(self) -> str | None:
         """The deployment while it runs."""
-        return self.rollout.id if self.rollout.progress is Progress.RUNNING else None
+        return self.rollout.id if self.rollout.progress is DeploymentStatus.RUNNING else None
 
     def of_execution(self, execution: str, since: str) -> str | None:
         """Every execution started it."""

@@ -9,16 +9,16 @@ from typing import Any
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.deployment.analysis import Analysis, Metric, Series, Share, has_passed
 from quorumshift.domain.deployment.poll import DeploymentObservation
-from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, Traffic
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, HookResult, Traffic
 from quorumshift.domain.deployment.serving import ForwardedGroup
-from quorumshift.usecases.own_checks import MetricAnalyzer
+from quorumshift.usecases.custom_checks import MetricAnalyzer
 from tests.domain.cluster_builder import cluster
 
 CHECKS = tuple(
     OwnCheck(name, holds="green.n > 0", metrics={"n": f"Orders {name} Sum Revision={{revision}}"})
     for name in ("paid", "sent")
 )
-ROLLOUT = Deployment("d-1", Progress.RUNNING, traffic=Traffic(0, 100), revision=12)
+ROLLOUT = Deployment("d-1", DeploymentStatus.RUNNING, traffic=Traffic(0, 100), revision=12)
 WAITING = Analysis(0, (Share(100, 60, 60, 0),), waits="waiting for data")
 SEEN = DeploymentObservation(
     300, 240, 3600, ROLLOUT, cluster=cluster(green=("g1",)), analysis=WAITING
@@ -72,7 +72,7 @@ def test_a_no_is_not_blamed_on_a_check_that_waits_for_data() -> None:
 
 
 def test_a_rollout_that_has_ended_is_not_judged() -> None:
-    ended = replace(SEEN, deployment=replace(ROLLOUT, progress=Progress.STOPPED))
+    ended = replace(SEEN, deployment=replace(ROLLOUT, progress=DeploymentStatus.STOPPED))
     assert look(Account(sent=0), ended) == ended
 
 

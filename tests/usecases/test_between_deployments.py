@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from quorumshift.domain.cluster.observation import Colour, RaftRole, Task, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import SAME_CAUSE_SECONDS, ClusterState
-from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
@@ -72,7 +72,7 @@ def test_losses_that_the_cluster_tolerates_never_add_up(size: int, losses: list[
     """Again and again a minority of the voters is lost at once. The votes follow the tasks, so the
     tolerance is the same as before. Else the second loss would be the last."""
     service = MemoryService(size, green=False)
-    service.rollout = replace(service.rollout, progress=Progress.SUCCEEDED)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
     for started, some in enumerate(losses):
         here = sorted(service.voters())
         for which in {each % size for each in some[: (size - 1) // 2]}:
@@ -89,7 +89,7 @@ def test_losses_that_the_cluster_tolerates_never_add_up(size: int, losses: list[
 def test_the_other_votes_are_locked_before_people_are_told_of_a_silent_one() -> None:
     """Otherwise ECS may end one of them, and the quorum with it."""
     service = MemoryService(green=False)
-    service.rollout = replace(service.rollout, progress=Progress.SUCCEEDED)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
     node = service.cluster.at("b3")
     assert node is not None
     node.up = False
@@ -121,7 +121,7 @@ def test_there_is_no_last_resort() -> None:
 def quiet(size: int) -> MemoryService:
     """A service that no deployment concerns."""
     service = MemoryService(size, green=False)
-    service.rollout = replace(service.rollout, progress=Progress.SUCCEEDED)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
     return service
 
 

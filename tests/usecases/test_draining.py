@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.iteration import (
     DRAIN_DEADLINE_SECONDS,
     DRAIN_PAUSE_SECONDS,
@@ -22,6 +21,7 @@ from quorumshift.domain.handover.iteration import (
 )
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, StepKind
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks

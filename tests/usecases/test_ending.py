@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStage,
-    Progress,
+    DeploymentStatus,
     StageStatus,
 )
 from quorumshift.domain.deployment.serving import ForwardedGroup
@@ -56,8 +56,10 @@ def ending_of(service: MemoryService, *, reconcile: bool = False) -> Finalizer:
     return Finalizer(observer, locks, service, service, builds, policy)
 
 
-@pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED, Progress.SUCCEEDED])
-def test_what_another_deployment_runs_on_is_left_alone(progress: Progress) -> None:
+@pytest.mark.parametrize(
+    "progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED, DeploymentStatus.SUCCEEDED]
+)
+def test_what_another_deployment_runs_on_is_left_alone(progress: DeploymentStatus) -> None:
     """If another deployment runs, its locks stay, its votes do not move, its cluster is not judged,
     and nobody is told to remove its members."""
     service = Stopped(runs="d-9")
@@ -70,7 +72,7 @@ def test_what_another_deployment_runs_on_is_left_alone(progress: Progress) -> No
     assert "d-9 is in progress" in ending.give_back_locks(DEPLOYMENT)
     assert ending.clean_up(DEPLOYMENT) == ""
     assert not ending.left_behind(DEPLOYMENT)
-    assert not ending.needs_votes_back(DEPLOYMENT, Progress.RUNNING)
+    assert not ending.needs_votes_back(DEPLOYMENT, DeploymentStatus.RUNNING)
     assert service.locked == {"b1"}
     assert service.deeds == []
 
@@ -84,8 +86,8 @@ def test_locks_are_kept_while_the_deployment_itself_runs() -> None:
 
 def test_what_has_succeeded_needs_no_votes_back_however_it_was_found() -> None:
     service = Stopped()
-    service.rollout = replace(service.rollout, progress=Progress.SUCCEEDED)
-    assert not ending_of(service).needs_votes_back(DEPLOYMENT, Progress.RUNNING)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
+    assert not ending_of(service).needs_votes_back(DEPLOYMENT, DeploymentStatus.RUNNING)
 
 
 @pytest.mark.parametrize(
@@ -100,7 +102,7 @@ def test_scaling_goes_on_unless_another_deployment_suspends_it(
     runs: str | None, deeds: list[str]
 ) -> None:
     service = Stopped(runs=runs)
-    service.rollout = replace(service.rollout, progress=Progress.STOPPED, undone_by=UNDO)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED, undone_by=UNDO)
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.touched
     assert f"rollback deployment {UNDO}" in left.standing
@@ -110,21 +112,29 @@ def test_scaling_goes_on_unless_another_deployment_suspends_it(
 @pytest.mark.parametrize(
     ("progress", "locked", "strangers", "holds", "left"),
     [
-        pytest.param(Progress.RUNNING, False, False, None, True, id="it-runs-and-nobody-follows"),
-        pytest.param(Progress.STOPPED, False, False, None, False, id="everything-is-home"),
-        pytest.param(Progress.STOPPED, True, False, None, True, id="locks"),
-        pytest.param(Progress.FAILED, False, True, None, True, id="votes"),
-        pytest.param(Progress.SUCCEEDED, False, False, None, False, id="nothing"),
-        pytest.param(Progress.SUCCEEDED, True, False, None, True, id="locks-of-who-serves"),
-        pytest.param(Progress.SUCCEEDED, True, True, None, False, id="locks-that-votes-need"),
-        pytest.param(Progress.SUCCEEDED, False, False, DEPLOYMENT, True, id="scaling"),
-        pytest.param(Progress.SUCCEEDED, False, False, "d-9", False, id="the-scaling-of-another"),
+        pytest.param(
+            DeploymentStatus.RUNNING, False, False, None, True, id="it-runs-and-nobody-follows"
+        ),
+        pytest.param(DeploymentStatus.STOPPED, False, False, None, False, id="everything-is-home"),
+        pytest.param(DeploymentStatus.STOPPED, True, False, None, True, id="locks"),
+        pytest.param(DeploymentStatus.FAILED, False, True, None, True, id="votes"),
+        pytest.param(DeploymentStatus.SUCCEEDED, False, False, None, False, id="nothing"),
+        pytest.param(DeploymentStatus.SUCCEEDED, True, False, None, True, id="locks-of-who-serves"),
+        pytest.param(
+            DeploymentStatus.SUCCEEDED, True, True, None, False, id="locks-that-votes-need"
+        ),
+        pytest.param(DeploymentStatus.SUCCEEDED, False, False, DEPLOYMENT, True, id="scaling"),
+        pytest.param(
+            DeploymentStatus.SUCCEEDED, False, False, "d-9", False, id="the-scaling-of-another"
+        ),
     ],
 )
 def test_what_an_execution_that_failed_left_to_others(
-    progress: Progress, locked: bool, strangers: bool, holds: str | None, left: bool
+    progress: DeploymentStatus, locked: bool, strangers: bool, holds: str | None, left: bool
 ) -> None:
-    service = Stopped(runs=DEPLOYMENT if progress is Progress.RUNNING else None, holds=holds)
+    service = Stopped(
+        runs=DEPLOYMENT if progress is DeploymentStatus.RUNNING else None, holds=holds
+    )
     service.rollout = replace(service.rollout, progress=progress)
     if locked:
         service.lock(["arn:b1"], 120)
@@ -158,7 +168,7 @@ def test_after_a_deployment_every_vote_is_locked_and_nothing_else() -> None:
 def test_locks_are_kept_while_no_node_returns_the_member_list(deployment: str | None) -> None:
     """They may protect votes of tasks that do not serve."""
     service = Stopped()
-    service.rollout = replace(service.rollout, progress=Progress.STOPPED, undone_by=UNDO)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED, undone_by=UNDO)
     service.lock(["arn:b1"], 120)
     for node in service.cluster.nodes.values():
         node.up = False
@@ -193,7 +203,7 @@ def test_what_succeeded_a_moment_before_the_stop_is_not_said_to_be_undone() -> N
 
     def too_late(deployment: str) -> None:
         service.deeds.append("stop")
-        service.rollout = replace(service.rollout, progress=Progress.SUCCEEDED)
+        service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
 
     service.stop = too_late
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
@@ -202,7 +212,7 @@ def test_what_succeeded_a_moment_before_the_stop_is_not_said_to_be_undone() -> N
 
 def test_without_a_rollback_scaling_goes_on_once() -> None:
     service = Stopped()
-    service.rollout = replace(service.rollout, progress=Progress.STOPPED)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED)
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert "has ended (stopped)" in left.standing
     assert service.deeds == ["resume"]
@@ -216,9 +226,9 @@ def test_what_cannot_be_undone_any_more_is_not_stopped_and_keeps_its_votes() -> 
     left = ending.after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.touched
     assert "will run to completion" in left.standing
-    assert service.rollout.progress is Progress.RUNNING
+    assert service.rollout.progress is DeploymentStatus.RUNNING
     assert service.deeds == []
-    assert not ending.needs_votes_back(DEPLOYMENT, Progress.RUNNING)
+    assert not ending.needs_votes_back(DEPLOYMENT, DeploymentStatus.RUNNING)
 
 
 def test_a_deployment_that_is_known_is_not_looked_for_again() -> None:
@@ -250,7 +260,7 @@ def test_what_could_not_be_stopped_may_run_on() -> None:
 
 def test_the_cluster_belongs_to_the_deployment_that_took_the_place_even_after_its_end() -> None:
     service = Stopped()
-    service.rollout = replace(service.rollout, progress=Progress.STOPPED, replaced_by="d-9")
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED, replaced_by="d-9")
     assert (ending_of(service).after_rollback(DEPLOYMENT).another, service.deeds) == ("d-9", [])
 
 
@@ -304,7 +314,7 @@ def test_a_rollback_that_is_listed_late_is_not_reported_missing(listed_after, is
     def describe(name):
         stages = (DeploymentStage("BeforeInstall", StageStatus.DONE, ""),)
         undo = "d-2" if clock.time >= listed_after else None
-        return Deployment(name, Progress.STOPPED, stages=stages, undone_by=undo)
+        return Deployment(name, DeploymentStatus.STOPPED, stages=stages, undone_by=undo)
 
     deployments = SimpleNamespace(describe=describe)
     assert confirm_no_rollback(describe("d-1"), deployments, clock) is is_missing

@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration
@@ -34,13 +34,15 @@ class Service(MemoryService):
 
     def describe(self, deployment: str) -> Deployment:
         return (
-            self.rollout if deployment == DEPLOYMENT else Deployment(deployment, Progress.RUNNING)
+            self.rollout
+            if deployment == DEPLOYMENT
+            else Deployment(deployment, DeploymentStatus.RUNNING)
         )
 
     def brief(self, deployment: str) -> Deployment:
         return self.describe(deployment)
 
-    def ends(self, progress: Progress) -> None:
+    def ends(self, progress: DeploymentStatus) -> None:
         self.rollout = replace(self.rollout, progress=progress)
 
 
@@ -50,8 +52,10 @@ def planned(service: MemoryService, look: ClusterState, step: Step) -> Iteration
     return replace(turn, plan=replace(turn.plan, step=step))
 
 
-@pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED, Progress.SUCCEEDED])
-def test_a_look_tells_whether_the_deployment_has_stopped(progress: Progress) -> None:
+@pytest.mark.parametrize(
+    "progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED, DeploymentStatus.SUCCEEDED]
+)
+def test_a_look_tells_whether_the_deployment_has_stopped(progress: DeploymentStatus) -> None:
     service = Service()
     assert not machine(service).observe(DEPLOYMENT).stopped
     service.ends(progress)
@@ -61,7 +65,7 @@ def test_a_look_tells_whether_the_deployment_has_stopped(progress: Progress) -> 
 def test_a_look_tells_whether_the_votes_belong_to_another_deployment() -> None:
     service = Service()
     assert machine(service).observe(DEPLOYMENT).superseded == ""
-    service.ends(Progress.STOPPED)
+    service.ends(DeploymentStatus.STOPPED)
     assert machine(service).observe(DEPLOYMENT).superseded == ""
     service.runs = "d-9"
     assert "d-9 is in progress" in machine(service).observe(DEPLOYMENT).superseded
@@ -69,7 +73,7 @@ def test_a_look_tells_whether_the_votes_belong_to_another_deployment() -> None:
 
 def test_a_look_between_deployments_tells_which_one_is_under_way() -> None:
     service = Service()
-    service.ends(Progress.SUCCEEDED)
+    service.ends(DeploymentStatus.SUCCEEDED)
     look = machine(service).observe(None)
     assert (look.stopped, look.busy, look.superseded) == (False, "", "")
     service.runs = "d-9"

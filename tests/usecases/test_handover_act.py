@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import Step, StepKind
@@ -16,7 +16,7 @@ from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_iterations import POLICY, machine
 
-OTHER = Deployment("d-2", Progress.RUNNING)
+OTHER = Deployment("d-2", DeploymentStatus.RUNNING)
 
 
 class Engine(MemoryService):
@@ -31,7 +31,7 @@ class Engine(MemoryService):
         return self.other.id if self.other else super().active()
 
 
-def ends(service: Engine, progress: Progress) -> None:
+def ends(service: Engine, progress: DeploymentStatus) -> None:
     service.rollout = replace(service.rollout, progress=progress)
 
 
@@ -59,13 +59,15 @@ def test_a_step_is_done_if_nothing_has_changed() -> None:
 def test_without_a_step_nothing_is_done() -> None:
     service = Engine()
     found, look = planned(service, DEPLOYMENT)
-    ends(service, Progress.STOPPED)
+    ends(service, DeploymentStatus.STOPPED)
     idle = replace(found, plan=replace(found.plan, step=None))
     assert machine(service).act(idle, look, DEPLOYMENT) == StepResult("")
 
 
-@pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED])
-def test_a_deployment_that_ended_since_the_look_refuses_the_step(progress: Progress) -> None:
+@pytest.mark.parametrize("progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED])
+def test_a_deployment_that_ended_since_the_look_refuses_the_step(
+    progress: DeploymentStatus,
+) -> None:
     service = Engine()
     step, look = planned(service, DEPLOYMENT)
     ends(service, progress)
@@ -75,20 +77,20 @@ def test_a_deployment_that_ended_since_the_look_refuses_the_step(progress: Progr
 
 def test_a_deployment_that_ended_before_the_look_does_not() -> None:
     service = Engine()
-    ends(service, Progress.STOPPED)
+    ends(service, DeploymentStatus.STOPPED)
     assert act(service, *planned(service, DEPLOYMENT), DEPLOYMENT) == StepResult("")
 
 
 def test_after_a_success_no_step_back_is_done() -> None:
     service = Engine()
     step, look = planned(service, DEPLOYMENT)
-    ends(service, Progress.SUCCEEDED)
+    ends(service, DeploymentStatus.SUCCEEDED)
     assert "d-1 has already succeeded" in act(service, step, look, DEPLOYMENT).refused
 
 
 def test_another_deployment_that_began_refuses_the_step() -> None:
     service = Engine()
-    ends(service, Progress.STOPPED)
+    ends(service, DeploymentStatus.STOPPED)
     step, look = planned(service, DEPLOYMENT)
     service.other = OTHER
     assert "d-2 is in progress" in act(service, step, look, DEPLOYMENT).refused
@@ -102,7 +104,7 @@ def test_another_deployment_that_began_refuses_the_step() -> None:
 
 def test_between_deployments_one_that_began_or_ended_refuses_the_step() -> None:
     service = Engine()
-    ends(service, Progress.SUCCEEDED)
+    ends(service, DeploymentStatus.SUCCEEDED)
     step, look = planned(service, None)
     service.other = OTHER
     assert act(service, step, look, None).refused == "d-2 has started since the last poll"

@@ -12,14 +12,14 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS, UNPAUSED_ITERATIONS, least_pause
 from quorumshift.domain.deployment.poll import DeploymentObservation
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, Step, StepKind
 from quorumshift.domain.recovery.rollback import RollbackDecision
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -348,7 +348,7 @@ def test_a_handover_that_is_started_again_goes_on_from_what_it_sees() -> None:
 
 def test_a_stopped_rollout_is_seen_by_the_look() -> None:
     service = MemoryService()
-    service.rollout = replace(service.rollout, progress=Progress.FAILED)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.FAILED)
     assert machine(service).observe(DEPLOYMENT).stopped
 
 
@@ -459,7 +459,7 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
     "look",
     [
         RollbackStatus(RollbackDecision.WAIT, "", 0, None, None, None),
-        DeploymentObservation(0.0, 0, 3600, Deployment("d-1", Progress.RUNNING)),
+        DeploymentObservation(0.0, 0, 3600, Deployment("d-1", DeploymentStatus.RUNNING)),
     ],
 )
 def test_only_as_many_waits_count_as_short_as_the_history_has_room_for(look: Any) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.adapters.aws.stepfunctions.sequence import StepFunctionsSequence
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.maintenance.plan import Circumstances, Placement
 from quorumshift.registry import server_kind
 from quorumshift.usecases.maintenance import Maintainer, build_redeploy_request

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.usecases.retries import find_other_deployment, why_superseded
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
@@ -25,7 +25,7 @@ class Engine(MemoryService):
 
     def describe(self, deployment: str) -> Deployment:
         assert deployment == self.runs, "nothing else is asked for"
-        return replace(Deployment(deployment, Progress.RUNNING), undoes=self.undoes)
+        return replace(Deployment(deployment, DeploymentStatus.RUNNING), undoes=self.undoes)
 
     def brief(self, deployment: str) -> Deployment:
         return self.describe(deployment)
@@ -50,7 +50,7 @@ def test_a_rollback_is_known_from_either_of_its_ends(
 
 
 def test_the_votes_of_a_stopped_deployment_belong_to_the_next_one() -> None:
-    why = why_superseded(Engine(runs="d-9"), Deployment(DEPLOYMENT, Progress.STOPPED))
+    why = why_superseded(Engine(runs="d-9"), Deployment(DEPLOYMENT, DeploymentStatus.STOPPED))
     assert (
         why
         == "Deployment d-9 is in progress and has taken over control of the voters and their locks."

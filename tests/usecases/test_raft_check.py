@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from quorumshift.doctor.checks import Group
-from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
 from quorumshift.probe.raft_check import NOBODY, RaftCheck
@@ -96,7 +96,9 @@ def reporting(address: str, **changed: Any) -> Callable[[RaftView], RaftView]:
 
 
 def unconfirmed(view: RaftView) -> RaftView:
-    return replace(view, members=(), membership=Membership.UNKNOWN, unknown=("No list.", "Wait."))
+    return replace(
+        view, members=(), membership=MemberListSource.UNKNOWN, unknown=("No list.", "Wait.")
+    )
 
 
 def test_a_labelled_replica_is_not_taken_for_a_task() -> None:

@@ -9,12 +9,12 @@ import pytest
 
 from quorumshift.adapters.control_port import RecoveryPort
 from quorumshift.adapters.http import JsonResponse, Upload
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import (
     Transient,
 )
 from quorumshift.domain.handover.memory import IterationDecision
-from quorumshift.domain.recovery.lone_restart import RecoveryDecision
+from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciler
@@ -151,10 +151,11 @@ def test_if_all_is_lost_a_task_starts_from_the_last_snapshot(lost: MemoryService
 
 
 @pytest.mark.parametrize(
-    ("membership", "members"), [(Membership.LOCAL, {"b2"}), (Membership.CONFIRMED, {"b1", "b2"})]
+    ("membership", "members"),
+    [(MemberListSource.LOCAL, {"b2"}), (MemberListSource.CONFIRMED, {"b1", "b2"})],
 )
 def test_the_member_must_both_lead_and_be_alone_by_the_deadline(
-    lost: MemoryService, membership: Membership, members: set[str]
+    lost: MemoryService, membership: MemberListSource, members: set[str]
 ) -> None:
     tasks, before = MemoryRestart(lost, deaf=True), lost.raft.observe(list(lost.tasks))
     listed = tuple(one for one in before.members if one.address in members)

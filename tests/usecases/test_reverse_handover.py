@@ -11,7 +11,6 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover import goal
 from quorumshift.domain.handover import iteration as turns
 from quorumshift.domain.handover import memory as standstill
@@ -24,6 +23,7 @@ from quorumshift.domain.handover.memory import (
     UnhealthyMember,
 )
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
+from quorumshift.domain.serialization import from_json, to_json
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases import test_reverse_handover as tests
 from tests.usecases.service import DEPLOYMENT, MemoryService

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.deployment.marks import StopRequest
+from quorumshift.domain.deployment.metadata import StopRequest
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStage,
-    Progress,
+    DeploymentStatus,
     StageStatus,
 )
 from quorumshift.domain.errors import ObservationFailed
@@ -85,7 +85,7 @@ class Account:
     def of_execution(self, execution: str, since: str) -> str | None:
         assert since == "1970-01-01T00:16:40+00:00"
         if self.creates_at is not None and self.time >= self.creates_at:
-            self.rollout = Deployment("d-1", Progress.RUNNING)
+            self.rollout = Deployment("d-1", DeploymentStatus.RUNNING)
         return self.rollout.id if self.rollout else None
 
     def describe_deployment(self, deployment: str) -> Deployment:
@@ -160,16 +160,20 @@ def test_stop_during_a_migration_prints_the_command_that_stops_its_task() -> Non
 
 
 def test_a_running_deployment_is_stopped_and_its_execution_is_not() -> None:
-    account = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
+    account = Account(
+        state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)
+    )
     found = stop(account)
     assert found == StopResult(StopEffect.STOPPED_DEPLOYMENT, found.text, "d-1")
     assert account.done == ["d-1"]
 
 
 def test_a_deployment_is_stopped_even_if_its_execution_has_died() -> None:
-    account = Account(FAILED, rollout=Deployment("d-1", Progress.RUNNING))
+    account = Account(FAILED, rollout=Deployment("d-1", DeploymentStatus.RUNNING))
     assert "the watchdog Lambda function will monitor the rollback" in stop(account).text
-    running = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
+    running = Account(
+        state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)
+    )
     assert "its execution will monitor the rollback" in stop(running).text
     assert account.done == ["d-1"]
 
@@ -236,9 +240,9 @@ def test_a_creation_that_never_ends_is_given_up() -> None:
 @pytest.mark.parametrize(
     ("rollout", "says"),
     [
-        (Deployment("d-1", Progress.SUCCEEDED), "To roll back, run: quorumshift rollback"),
-        (Deployment("d-1", Progress.STOPPED, undone_by="d-2"), "d-2 has rolled it back"),
-        (Deployment("d-1", Progress.FAILED), "has already ended (failed)"),
+        (Deployment("d-1", DeploymentStatus.SUCCEEDED), "To roll back, run: quorumshift rollback"),
+        (Deployment("d-1", DeploymentStatus.STOPPED, undone_by="d-2"), "d-2 has rolled it back"),
+        (Deployment("d-1", DeploymentStatus.FAILED), "has already ended (failed)"),
     ],
 )
 def test_what_has_ended_is_left_alone(rollout: Deployment, says: str) -> None:
@@ -257,7 +261,7 @@ def test_an_execution_that_ended_without_one_is_left_alone() -> None:
 
 def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> None:
     moving = (DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),)
-    one_way = Deployment("d-1", Progress.RUNNING, moving, irreversible=True)
+    one_way = Deployment("d-1", DeploymentStatus.RUNNING, moving, irreversible=True)
     account = Account(state="WaitForDeployment", rollout=one_way)
     found = stop(account)
     assert (found.effect, found.deployment, account.done) == (StopEffect.NOTHING, "d-1", [])
@@ -270,9 +274,9 @@ def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> N
 def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:
     class Late(Account):
         def stop_deployment(self, deployment: str) -> None:
-            self.rollout = Deployment(deployment, Progress.RUNNING, unstoppable=True)
+            self.rollout = Deployment(deployment, DeploymentStatus.RUNNING, unstoppable=True)
 
-    stopped = stop(Late(rollout=Deployment("d-1", Progress.RUNNING)))
+    stopped = stop(Late(rollout=Deployment("d-1", DeploymentStatus.RUNNING)))
     assert stopped.effect is StopEffect.NOTHING
     assert "d-1 was not stopped" in stopped.text
 
@@ -282,19 +286,21 @@ def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution()
         def of_execution(self, execution: str, since: str) -> str | None:
             return None
 
-    account = Unmarked(state="PollDeployment", rollout=Deployment("d-1", Progress.RUNNING))
+    account = Unmarked(state="PollDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING))
     assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
 
 
 def test_words_of_the_mark_that_were_not_understood_are_reported() -> None:
-    stopped = stop(Account(rollout=Deployment("d-1", Progress.RUNNING, unread=("fast",))))
+    stopped = stop(Account(rollout=Deployment("d-1", DeploymentStatus.RUNNING, unread=("fast",))))
     assert stopped.effect is StopEffect.STOPPED_DEPLOYMENT
     assert "does not recognize (fast); upgrade the quorumshift CLI" in stopped.text
 
 
 def test_who_and_why_are_recorded_before_the_stop_and_stop_nothing_themselves():
-    account = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
+    account = Account(
+        state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)
+    )
     stop(account, write=lambda _, record: account.done.append(record))
     assert account.done == [ADA.record, "d-1"]
     assert not ADA.record.refused
@@ -305,7 +311,7 @@ def test_a_log_that_fails_does_not_hold_up_the_stop():
         raise ObservationFailed("AccessDenied")
 
     account, told = (
-        Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING)),
+        Account(state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)),
         [],
     )
     stop(account, told.append, write=denied)

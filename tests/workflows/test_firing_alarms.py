@@ -5,7 +5,12 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.domain.deployment.approval import APPROVALS
-from quorumshift.domain.deployment.marks import LONGEST_DESCRIPTION, describe, mark_for, read_mark
+from quorumshift.domain.deployment.metadata import (
+    LONGEST_DESCRIPTION,
+    build_metadata,
+    describe,
+    parse_metadata,
+)
 from quorumshift.domain.request.request import parse_request
 from tests.crash.aws import ALARM
 from tests.crash.scripted import BLUE, GREEN, IMAGE, run_deployment
@@ -73,16 +78,16 @@ def test_for_a_new_version_both_ignore_keys_only_ignore_alarms_that_already_fire
 
 def test_the_longest_mark_fits_into_a_codedeploy_description():
     """The *mark* is the metadata that quorumshift appends to the user's description."""
-    mark = mark_for(
+    mark = build_metadata(
         "execution",
         "app:1000000",
         "app:999999",
         irreversible=True,
         approve=APPROVALS,
         allows_degraded=True,
-        was=f"sha256:{'a' * 64}",
+        previous_digest=f"sha256:{'a' * 64}",
         ignored_alarms=[str(number) * 255 for number in range(10)],
     )
     text = describe("x" * 200, mark)
     assert len(text) <= LONGEST_DESCRIPTION
-    assert read_mark(text) == mark
+    assert parse_metadata(text) == mark

@@ -14,7 +14,7 @@ from awsstage.core.world import World
 from awsstage.ecs.tasks.health import listens
 from quorumshift.config import Configuration
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.data import from_json, table
+from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.states import WAIT_FOR_DEPLOYMENT
 
 
@@ -25,7 +25,7 @@ def delay_for_late_voters(
     last one has missed voters, and all of them still listen on their Raft port."""
     if state != WAIT_FOR_DEPLOYMENT:
         return 0
-    if not (cluster := table(table(data, "observation"), "cluster")):
+    if not (cluster := get_mapping(get_mapping(data, "observation"), "cluster")):
         return 0
     port, seconds = configuration.raft.port, configuration.deployment.poll_seconds
     missed = [node for node in from_json(ClusterObservation, cluster).voters if not node.report]

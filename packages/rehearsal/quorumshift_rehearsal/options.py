@@ -16,8 +16,8 @@ from awsstage.ecs.tasks.relocation import can_mount
 from quorumshift.config import Configuration, OwnCheck, load, override
 from quorumshift.config.checks import function_name
 from quorumshift.config.keys import TLS_OFF
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.analysis import BALANCER, parse_metric
+from quorumshift.domain.serialization import to_json
 from quorumshift.files import BadFile, read_text, read_toml
 from quorumshift_rehearsal import ECS, ROLLING
 from quorumshift_rehearsal.between.scenarios import SCENARIOS, Trigger

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from awsstage.core.world import World
 from quorumshift.adapters.aws.functions import RecoverFunction
-from quorumshift.domain.recovery.lone_restart import RecoveryDecision
+from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift.names import Names
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
 

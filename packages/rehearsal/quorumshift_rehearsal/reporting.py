@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from awsstage.core.limits import wait_on
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 
 if TYPE_CHECKING:  # the children import this package too, and need no AWS client
     from awsstage.core.world import World

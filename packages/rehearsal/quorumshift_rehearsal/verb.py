@@ -7,10 +7,10 @@ import contextlib
 import sys
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, add_debug, say
+from quorumshift.cli.errors import ExitCode, add_debug, report_exit
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import add_web, tell
-from quorumshift.domain.text import page
+from quorumshift.domain.text import escape_control_characters
 from quorumshift_rehearsal.between import scenarios
 from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.command.arguments import add_scale_to, scale_of
@@ -112,31 +112,31 @@ def run(options: argparse.Namespace) -> int:
             f"--between can't be combined with {without}, because a scenario deploys nothing and "
             "sets its own task count"
         )
-        return say("rehearse", what, ExitCode.USAGE)
+        return report_exit("rehearse", what, ExitCode.USAGE)
     moves = options.engine == arguments.CODEDEPLOY_TO_ECS
     if moves and (options.between or options.baseline or options.start != Start.COMMAND):
         what = (
             f"--engine {options.engine} deploys twice, so it can't be combined with --between, "
             "--baseline or --start"
         )
-        return say("rehearse", what, ExitCode.USAGE)
+        return report_exit("rehearse", what, ExitCode.USAGE)
     if options.deployed_by == OUTSIDE and (
         options.between or options.build or options.start != Start.COMMAND
     ):
         what = "--deployed-by outside can't be combined with --between, --build or --start"
-        return say("rehearse", what, ExitCode.USAGE)
+        return report_exit("rehearse", what, ExitCode.USAGE)
     if not options.baseline:
         return explained(lambda: _run_one(options), options.debug)
     if options.build:
         what = "--baseline deploys an existing image, so it can't be combined with --build"
-        return say("rehearse", what, ExitCode.USAGE)
+        return report_exit("rehearse", what, ExitCode.USAGE)
     other_fault = options.fault and options.fault.action is not Action.HANG_MAJORITY
     if other_fault or options.keep or options.web or options.start != Start.COMMAND:
         what = (
             "--baseline compares two fault-free deployments and then exits, so it can't be "
             "combined with --fault, --start, --keep or --web"
         )
-        return say("rehearse", what, ExitCode.USAGE)
+        return report_exit("rehearse", what, ExitCode.USAGE)
     from quorumshift_rehearsal.command.arms import compare
 
     return explained(lambda: compare(options), options.debug)
@@ -147,7 +147,7 @@ def _playground(options: argparse.Namespace) -> int:
 
     alone = vars(parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {"debug": options.debug}
     if vars(options) != alone:
-        return say(
+        return report_exit(
             "rehearse",
             "--playground can't be combined with any option except --debug",
             ExitCode.USAGE,
@@ -202,7 +202,7 @@ def _run_one(options: argparse.Namespace) -> int:
         view.close()
         _print(result, options)
         if options.keep:
-            print(page(rehearsal.how_to_reach()), file=sys.stderr, flush=True)
+            print(escape_control_characters(rehearsal.how_to_reach()), file=sys.stderr, flush=True)
             with contextlib.closing(Kept(rehearsal, sys.stderr)):
                 rehearsal.wait_for_end()
         return exit_code(result)

@@ -12,7 +12,12 @@ import botocore.exceptions
 import botocore.session
 from botocore.config import Config
 
-from quorumshift.adapters.aws.client import Client, code, message, missing_action
+from quorumshift.adapters.aws.client import (
+    Client,
+    aws_error_code,
+    aws_error_message,
+    missing_action,
+)
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed, QuorumshiftError
 from quorumshift.names import Names
 
@@ -124,8 +129,8 @@ def readable_errors(names: Names) -> Iterator[None]:
 
 
 def _refused(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
-    asked = f"{error.operation_name}: {code(error)}: {one_line(message(error))}"
-    if code(error) in MISSING:
+    asked = f"{error.operation_name}: {aws_error_code(error)}: {one_line(aws_error_message(error))}"
+    if aws_error_code(error) in MISSING:
         raise ObservationFailed(
             f"service {names.service} is not deployed in this account and region ({asked}). Check "
             "the region, profile and --config, or deploy the stack"

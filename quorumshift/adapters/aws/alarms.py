@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, every
+from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.adapters.aws.listeners import group_name
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.deployment.serving import ForwardedGroup
@@ -21,7 +21,9 @@ _KINDS = ("MetricAlarms", "CompositeAlarms")
 def described(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]:
     """The alarms with these names that exist, as DescribeAlarms returns them."""
     for some in chunks(names, _AT_ONCE):
-        yield from every(functools.partial(_page, cloudwatch), "both", "NextToken", AlarmNames=some)
+        yield from paginate(
+            functools.partial(_page, cloudwatch), "both", "NextToken", AlarmNames=some
+        )
 
 
 def find_serving_alarms(

@@ -7,10 +7,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, message
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord
+from quorumshift.domain.serialization import from_json, to_json
 
 _KEY = {"id": {"S": "bootstrap"}}
 
@@ -55,12 +55,12 @@ class BootstrapTable:
         try:
             self._dynamodb.put_item(TableName=self._table, Item=_KEY | item, **condition)
         except ClientError as error:
-            if code(error) != "ConditionalCheckFailedException":
+            if aws_error_code(error) != "ConditionalCheckFailedException":
                 raise self._refused("write", error) from error
 
     def _refused(self, verb: str, error: ClientError) -> Transient:
         return Transient(
-            f"cannot {verb} the bootstrap record in DynamoDB table {self._table} ({code(error)}: "
-            f"{message(error)}). If this persists, check that the table and the Lambda function's "
+            f"cannot {verb} the bootstrap record in DynamoDB table {self._table} ({aws_error_code(error)}: "
+            f"{aws_error_message(error)}). If this persists, check that the table and the Lambda function's "
             "role match the deployment stack"
         )

@@ -10,7 +10,7 @@ from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.functions import error
 from quorumshift.domain.deployment.analysis import Metric, Series
 from quorumshift.domain.deployment.checks import Answer, read_answer, shortened
@@ -44,7 +44,7 @@ class LambdaCheckFunctions:
             text = answer["Payload"].read().decode(errors="replace")
         except (BotoCoreError, ClientError, Transient) as problem:
             cause = problem.__cause__ or problem
-            rejected = isinstance(cause, ClientError) and code(cause) in _NOT_READY
+            rejected = isinstance(cause, ClientError) and aws_error_code(cause) in _NOT_READY
             refused = rejected or isinstance(problem, ClientError)  # server errors are Transient
             reason = shortened(f"could not invoke {function}: {problem}")
             return Answer(None, reason, never_started=rejected, may_be_running=not refused)
@@ -70,7 +70,7 @@ class CloudWatchMetrics:
         """See ``ports.MetricReader``."""
         names = {f"m{number}": name for number, name in enumerate(metrics)}
         found: dict[str, dict[float, float]] = {name: {} for name in metrics}
-        for result in every(
+        for result in paginate(
             self._cloudwatch.get_metric_data,
             "MetricDataResults",
             "NextToken",

@@ -201,9 +201,9 @@ def _note_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
 
 def missing_action(error: botocore.exceptions.ClientError) -> str:
     """The IAM action that the caller was denied; empty: the error is no denial."""
-    if code(error) not in _DENIED:
+    if aws_error_code(error) not in _DENIED:
         return ""
-    named = _NAMED_ACTION.search(message(error))
+    named = _NAMED_ACTION.search(aws_error_message(error))
     return named[1] if named else str(error.response.get(_ACTION, error.operation_name))
 
 
@@ -217,7 +217,7 @@ def _translated(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
         try:
             answer = operation(**arguments)
         except botocore.exceptions.ClientError as error:
-            if code(error) in _PASSING or _status(error) >= 500:
+            if aws_error_code(error) in _PASSING or _status(error) >= 500:
                 raise Transient(f"AWS could not complete {name}: {error}; try again") from error
             raise
         except (
@@ -235,17 +235,17 @@ def _translated(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-def code(error: botocore.exceptions.ClientError) -> str:
+def aws_error_code(error: botocore.exceptions.ClientError) -> str:
     """AWS's code for the error."""
     return str(error.response.get("Error", {}).get("Code", ""))
 
 
-def message(error: botocore.exceptions.ClientError) -> str:
+def aws_error_message(error: botocore.exceptions.ClientError) -> str:
     """AWS's message for the error."""
     return str(error.response.get("Error", {}).get("Message") or error)
 
 
-def every(
+def paginate(
     operation: Callable[..., Any],
     key: str,
     token: str = "nextToken",

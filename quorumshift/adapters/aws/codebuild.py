@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.adapters.aws.log_tail import read_log_tail
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
 from quorumshift.domain.log_excerpt import keep_last_lines
@@ -62,7 +62,7 @@ class CodeBuilds:
             )
         except ClientError as error:
             raise BuildFailed(
-                f"CodeBuild could not start {self._project}: {message(error)} ({code(error)}). Run "
+                f"CodeBuild could not start {self._project}: {aws_error_message(error)} ({aws_error_code(error)}). Run "
                 "`quorumshift doctor` to check the build project"
             ) from error
         return str(build["build"]["id"])
@@ -111,7 +111,7 @@ class CodeBuilds:
         return None
 
     def _newest(self) -> Iterator[dict[str, Any]]:
-        listed = every(
+        listed = paginate(
             self._codebuild.list_builds_for_project,
             "ids",
             optional=True,

@@ -8,7 +8,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import (
     as_pulled,
@@ -127,7 +127,7 @@ class EcrImages:
         try:
             self._ecr.describe_repositories(repositoryNames=[name])
         except ClientError as error:
-            if code(error) != "RepositoryNotFoundException":
+            if aws_error_code(error) != "RepositoryNotFoundException":
                 raise
             return True
         return False
@@ -147,7 +147,10 @@ class EcrImages:
                 "imageDetails"
             ]
         except ClientError as error:
-            if code(error) not in ("ImageNotFoundException", "RepositoryNotFoundException"):
+            if aws_error_code(error) not in (
+                "ImageNotFoundException",
+                "RepositoryNotFoundException",
+            ):
                 raise
             found = []
         if not found:
@@ -169,7 +172,7 @@ class EcrImages:
                 acceptedMediaTypes=_INDEXES,
             )["images"]
         except ClientError as error:
-            if code(error) != "AccessDeniedException":
+            if aws_error_code(error) != "AccessDeniedException":
                 raise
             found = []
         manifests = [json.loads(one["imageManifest"]) for one in found]

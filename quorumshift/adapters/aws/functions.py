@@ -13,13 +13,13 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters import clock
 from quorumshift.adapters.aws.account import one_line, readable_errors
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluster_state
-from quorumshift.domain.data import from_json, table
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.recovery.lone_restart import Recovered, snapshot_name
+from quorumshift.domain.recovery.quorum_recovery import Recovered, snapshot_name
 from quorumshift.domain.releases import StackRelease, unnumbered
+from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.names import RECOVER, VARIABLES, Names
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
@@ -83,7 +83,7 @@ def error_code(cause: BaseException | None) -> str:
     """The code with which Lambda refused a call; empty: it did not."""
     while cause is not None and not isinstance(cause, ClientError):
         cause = cause.__cause__
-    return code(cause) if isinstance(cause, ClientError) else ""
+    return aws_error_code(cause) if isinstance(cause, ClientError) else ""
 
 
 def other_version(function: str, error: ValueError) -> ObservationFailed:
@@ -146,7 +146,7 @@ class ObserveFunction:
     def read_variables(self) -> dict[str, Any]:
         """Return the function's settings, or nothing up to 0.6.0. Raises ``ObservationFailed``."""
         request = {**json.loads(HandoverInput("").text()), VARIABLES: True}
-        return dict(table(self._call(json.dumps(request)), VARIABLES))
+        return dict(get_mapping(self._call(json.dumps(request)), VARIABLES))
 
     def _call(self, request: str) -> Any:
         if self._tell is None:

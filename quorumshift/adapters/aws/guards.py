@@ -14,9 +14,9 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every
+from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.config.settings import PREFIX
-from quorumshift.domain.data import table
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.names import GUARDS, PLACE, STORED, STORED_BLUE_GREEN, Names
 from quorumshift.states import OBSERVE
 
@@ -88,7 +88,7 @@ def read_guard(cloudformation: Any, name: str) -> InstalledGuard | None:
     try:
         template = cloudformation.get_template(StackName=Names(name).stack)["TemplateBody"]
     except ClientError as error:
-        if code(error) == "ValidationError":  # which means that there is none
+        if aws_error_code(error) == "ValidationError":  # which means that there is none
             return None
         raise
     return guard_in(template, name) if isinstance(template, dict) else None
@@ -96,18 +96,18 @@ def read_guard(cloudformation: Any, name: str) -> InstalledGuard | None:
 
 def guard_in(template: Json, name: str) -> InstalledGuard | None:
     """Return the guard that a template describes."""
-    resources = table(template, "Resources")
-    properties = [table(one, "Properties") for one in resources.values()]
+    resources = get_mapping(template, "Resources")
+    properties = [get_mapping(one, "Properties") for one in resources.values()]
     observe = Names(name).function(OBSERVE)
     function = next((one for one in properties if one.get("FunctionName") == observe), None)
     if function is None:
         return None
-    notes = [table(one, "Metadata") for one in resources.values()]
+    notes = [get_mapping(one, "Metadata") for one in resources.values()]
     blue_green = (one.get(STORED_BLUE_GREEN) for one in notes)
     kept = next((one for one in notes if STORED in one), None)
     return InstalledGuard(
         name,
-        table(table(function, "Environment"), "Variables"),
+        get_mapping(get_mapping(function, "Environment"), "Variables"),
         stored=kept[STORED] if kept else "",
         in_own_app="/" in kept[PLACE] if kept else _looks_nested(resources, name),
         stored_blue_green=next((one for one in blue_green if isinstance(one, str)), ""),
@@ -118,7 +118,7 @@ def _looks_nested(resources: Json, name: str) -> bool:
     """An earlier release does not say where its stack is in the app. But the CDK writes that path
     into the ids of rules and permissions, and the team's tags onto the resources."""
     nested = re.compile(rf"(?:from|AllowEventRule)\w+{name.replace('-', '')}deployment")
-    lists = (table(one, "Properties").get("Tags") for one in resources.values())
+    lists = (get_mapping(one, "Properties").get("Tags") for one in resources.values())
     tags = {tag["Key"] for one in lists if isinstance(one, list) for tag in one}
     return any(map(nested.search, resources)) or bool(tags - _OUR_TAGS)
 
@@ -138,7 +138,7 @@ def every_guard(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
 
 
 def _stacks(cloudformation: Any) -> Iterator[Json]:
-    for stack in every(cloudformation.describe_stacks, "Stacks", "NextToken"):
+    for stack in paginate(cloudformation.describe_stacks, "Stacks", "NextToken"):
         if stack.get("Description", "").endswith(f": {GUARDS}"):
             yield stack
 
@@ -147,10 +147,10 @@ def _variables(lambdas: Any, name: str) -> Json:
     try:
         found = lambdas.get_function(FunctionName=Names(name).function(OBSERVE))["Configuration"]
     except ClientError as error:
-        if code(error) == "ResourceNotFoundException":
+        if aws_error_code(error) == "ResourceNotFoundException":
             return {}
         raise
-    return table(table(found, "Environment"), "Variables")
+    return get_mapping(get_mapping(found, "Environment"), "Variables")
 
 
 def has_services(ecs: Any, guard: InstalledGuard) -> bool:
@@ -162,4 +162,4 @@ def has_services(ecs: Any, guard: InstalledGuard) -> bool:
         )
         return any(one.get("status") == "ACTIVE" for page in pages for one in page)
     except ClientError as error:
-        return code(error) != "ClusterNotFoundException"
+        return aws_error_code(error) != "ClusterNotFoundException"

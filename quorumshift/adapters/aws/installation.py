@@ -12,7 +12,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import message
+from quorumshift.adapters.aws.client import aws_error_message
 from quorumshift.adapters.aws.functions import error
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.state import parse_cluster_state
@@ -52,7 +52,7 @@ def _migrate(lambdas: Any, function: str, event: dict[str, bool]) -> str:
     try:
         answer = lambdas.invoke(FunctionName=function, Payload=json.dumps(event).encode())
     except (ClientError, Transient) as refusal:
-        said = message(refusal) if isinstance(refusal, ClientError) else refusal
+        said = aws_error_message(refusal) if isinstance(refusal, ClientError) else refusal
         return f"Could not invoke Lambda function {function}: {said}"
     if not answer.get("FunctionError"):
         return ""
@@ -70,7 +70,7 @@ def _ask(lambdas: Any, function: str, *, nodes: bool) -> str:
     try:
         answer = lambdas.invoke(FunctionName=function, Payload=HandoverInput("").text().encode())
     except (ClientError, Transient) as refusal:
-        said = message(refusal) if isinstance(refusal, ClientError) else refusal
+        said = aws_error_message(refusal) if isinstance(refusal, ClientError) else refusal
         return f"Could not invoke Lambda function {function}: {said}"
     response = json.loads(answer["Payload"].read())
     if answer.get("FunctionError"):

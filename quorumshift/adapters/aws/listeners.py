@@ -11,7 +11,7 @@ import urllib.parse
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.domain.deployment.serving import ForwardedGroup, Routing, merge_groups
 from quorumshift.domain.errors import MissingResource
 
@@ -41,7 +41,7 @@ class _Listeners:
 
     def _find_rules(self, listener: str, groups: Collection[str]) -> dict[str, list[Any]]:
         """Return the actions of the service's rules, by the ARN through which they're modified."""
-        rules = every(
+        rules = paginate(
             self._elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=listener
         )
         return {
@@ -114,7 +114,7 @@ class ListenerRoute(_Listeners):
     def describe_listener(self) -> dict[str, Any]:
         """Find the test listener by its port. Raises ``MissingResource``."""
         production = self._elbv2.describe_listeners(ListenerArns=[self._production])["Listeners"]
-        listeners = every(
+        listeners = paginate(
             self._elbv2.describe_listeners,
             "Listeners",
             "NextMarker",

@@ -9,10 +9,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, message
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.deployment.progress import HookResult, answers_that_count
 from quorumshift.domain.errors import Transient
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.ports.system import Clock
 
 _MOST_PAGES = 1000
@@ -52,7 +52,7 @@ def has_stream(logs: Any, group: str, stream: str) -> bool:
     try:
         logs.get_log_events(logGroupName=group, logStreamName=stream, limit=1)
     except ClientError as error:
-        if code(error) == "ResourceNotFoundException":
+        if aws_error_code(error) == "ResourceNotFoundException":
             return False
         raise
     return True
@@ -64,7 +64,7 @@ def append(logs: Any, group: str, stream: str, line: str, at: float, *more: str)
     try:
         logs.create_log_stream(logGroupName=group, logStreamName=stream)
     except ClientError as error:
-        if code(error) != "ResourceAlreadyExistsException":
+        if aws_error_code(error) != "ResourceAlreadyExistsException":
             raise
     events = [{"timestamp": int(at * 1000), "message": text} for text in (line, *more)]
     logs.put_log_events(logGroupName=group, logStreamName=stream, logEvents=events)
@@ -111,7 +111,7 @@ class EvidenceLog:
             ):
                 events += page
         except ClientError as error:
-            if code(error) != "ResourceNotFoundException":
+            if aws_error_code(error) != "ResourceNotFoundException":
                 raise  # else no hook has answered yet
         events.sort(key=lambda event: event.get("ingestionTime", 0))
         return [event["message"] for event in events]
@@ -134,7 +134,7 @@ class SentMessageLog:
         try:
             self._logs.create_log_stream(logGroupName=self._group, logStreamName=f"told-{cause}")
         except ClientError as error:
-            if code(error) == "ResourceAlreadyExistsException":
+            if aws_error_code(error) == "ResourceAlreadyExistsException":
                 return False
             raise
         return True
@@ -166,4 +166,4 @@ class TaskLogs:
             lines = (event["message"] for event in next(filter(None, found), ()))
             return "\n".join(lines) or "(no log output)"
         except ClientError as error:
-            return f"(could not read the logs: {message(error)})"
+            return f"(could not read the logs: {aws_error_message(error)})"

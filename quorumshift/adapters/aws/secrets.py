@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.access import SECRET_CONTENT, NodeCredentials, read_credentials
-from quorumshift.adapters.aws.client import code, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.errors import MissingResource
 
 
@@ -38,7 +38,7 @@ class JsonSecret:
             found = self._secretsmanager.get_secret_value(SecretId=self._name, **version)
         except ClientError as error:
             self.refuse(
-                f"cannot be read ({code(error)}: {message(error)})",
+                f"cannot be read ({aws_error_code(error)}: {aws_error_message(error)})",
                 f"check that the secret in {self._key} exists and that the Lambda functions have "
                 "permission to read it",
             )
@@ -99,7 +99,7 @@ class WebhookSecret:
         try:
             found = self._secretsmanager.get_secret_value(SecretId=self._name)
         except ClientError as error:
-            self._refuse(f"cannot be read ({code(error)}: {message(error)})")
+            self._refuse(f"cannot be read ({aws_error_code(error)}: {aws_error_message(error)})")
         text = str(found.get("SecretString") or "").strip()
         if not _is_url(text):
             self._refuse("does not contain an https:// URL")

@@ -11,9 +11,9 @@ from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
-from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
 
 PART_BYTES = 8 << 20
 """What is held in memory at a time. S3 takes 10,000 parts, of at least 5 MiB (Amazon S3 User Guide,
@@ -36,12 +36,12 @@ class SnapshotBucket:
         try:
             return location, self._upload(name, pieces)
         except ClientError as error:
-            if code(error) == "NoSuchUpload":  # a reply was lost, and S3 had done it
+            if aws_error_code(error) == "NoSuchUpload":  # a reply was lost, and S3 had done it
                 raise Transient(
                     f"the S3 multipart upload for {location} no longer exists; try again"
                 ) from error
             raise SnapshotFailed(
-                f"could not save the snapshot to {location}: {message(error)} ({code(error)}). "
+                f"could not save the snapshot to {location}: {aws_error_message(error)} ({aws_error_code(error)}). "
                 "Deploy the stacks again to restore the S3 bucket and its permissions"
             ) from error
 
@@ -52,7 +52,7 @@ class SnapshotBucket:
     def newest_first(self) -> list[SavedSnapshot]:
         """See ``ports.SnapshotStore``."""
         try:
-            there = every(
+            there = paginate(
                 self._s3.list_objects_v2,
                 "Contents",
                 "NextContinuationToken",
@@ -78,7 +78,9 @@ class SnapshotBucket:
         try:
             self._s3.delete_object(Bucket=self._bucket, Key=name)
         except ClientError as error:
-            raise SnapshotFailed(f"could not delete {location}: {message(error)}") from error
+            raise SnapshotFailed(
+                f"could not delete {location}: {aws_error_message(error)}"
+            ) from error
 
     def read(self, location: str) -> Iterator[bytes]:
         """See ``ports.SnapshotStore``."""
@@ -115,7 +117,7 @@ class SnapshotBucket:
 
 def _unreadable(location: str, error: ClientError) -> SnapshotFailed:
     return SnapshotFailed(
-        f"cannot read {location}: {message(error)} ({code(error)}). Deploy the stacks again to "
+        f"cannot read {location}: {aws_error_message(error)} ({aws_error_code(error)}). Deploy the stacks again to "
         "restore the S3 bucket and its permissions"
     )
 

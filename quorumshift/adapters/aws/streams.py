@@ -11,7 +11,7 @@ from typing import Any, Generic, TypeVar
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.logs import (
     EvidenceLog,
     SentMessageLog,
@@ -19,7 +19,7 @@ from quorumshift.adapters.aws.logs import (
     event_pages,
     has_stream,
 )
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.text import one_line
 from quorumshift.ports.system import Clock
 
@@ -74,7 +74,7 @@ class Stream(Generic[T]):
                         self._report(event, error)
                 yield values
         except ClientError as error:
-            if code(error) != "ResourceNotFoundException":  # else nothing was written yet
+            if aws_error_code(error) != "ResourceNotFoundException":  # else nothing was written yet
                 raise
 
     def _report(self, event: dict[str, Any], error: ValueError) -> None:

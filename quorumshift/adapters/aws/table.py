@@ -7,7 +7,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, message, missing_action
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, missing_action
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.system import Item
 
@@ -54,7 +54,10 @@ class DynamoTable:
         try:
             self.dynamodb.put_item(TableName=self.name, Item=item, **condition)
         except (ClientError, Transient) as error:
-            if isinstance(error, ClientError) and code(error) == "ConditionalCheckFailedException":
+            if (
+                isinstance(error, ClientError)
+                and aws_error_code(error) == "ConditionalCheckFailedException"
+            ):
                 return False
             raise self._failed("written", error) from error
         return True
@@ -68,5 +71,5 @@ class DynamoTable:
                 f"{what}: the caller lacks the {action} permission. Run `quorumshift policy "
                 "on-call` to see the required permissions"
             )
-        kind = NoTable if code(error) == "ResourceNotFoundException" else Transient
-        return kind(f"{what}: {code(error)}: {message(error)}")
+        kind = NoTable if aws_error_code(error) == "ResourceNotFoundException" else Transient
+        return kind(f"{what}: {aws_error_code(error)}: {aws_error_message(error)}")

@@ -15,10 +15,10 @@ from typing import Any
 from quorumshift.cli.action.request import Asked, BadInput
 from quorumshift.config.reading import load_for_comparison
 from quorumshift.config.safeguards import safeguards_of_configuration
-from quorumshift.domain.data import from_partial_json, to_json
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.request.safeguards import Safeguards
+from quorumshift.domain.serialization import from_partial_json, to_json
 from quorumshift.domain.text import and_list
 
 _DEFAULT_FILE = "quorumshift.toml"

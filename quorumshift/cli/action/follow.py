@@ -18,12 +18,12 @@ from quorumshift.cli.action.request import Asked, BadInput
 from quorumshift.cli.action.rerun import RETRIED, attempt_to_follow
 from quorumshift.cli.errors import ExitCode, code_of
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.recovery.rollback import names_of_handovers
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import markdown
+from quorumshift.report.execution_data import Document, texts
 from quorumshift.report.github import JobLog, as_markdown
-from quorumshift.report.reading import Document, texts
 from quorumshift.report.record import record, titled
 from quorumshift.report.timeline import Timeline
 from quorumshift.report.views import view_of
@@ -184,10 +184,10 @@ class ExecutionFollower:
     def report(self, found: Document, footer: str) -> None:
         """Write the summary, the warnings, and the outputs that describe the deployment."""
         self._summarise(footer)
-        self._put_out("task-definition", table(found, "revision").get("to") or "")
+        self._put_out("task-definition", get_mapping(found, "revision").get("to") or "")
         self._put_out("deployment-id", found["deployment"] or "")
         self._keep_report(str(found["deployment"] or ""))
-        for text in texts(table(found, "revision"), "warnings"):
+        for text in texts(get_mapping(found, "revision"), "warnings"):
             self._log.warning("quorumshift", text)
 
     def _keep_report(self, deployment: str) -> None:

@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.cli.definition_file import has_codepipeline_placeholder, placeholder_containers
-from quorumshift.domain.data import table
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.images import digest_of, private_registry, repository_of
 from quorumshift.domain.request.request import parse_image
+from quorumshift.domain.serialization import get_mapping
 
 _SHORT_SHA = 7
 _OLD_STACK_ERRORS = ("source and taskDefinition: cannot be used", "updateSidecars: unknown key")
@@ -71,7 +71,7 @@ def warn_of_unchanged_image(
 def read_pinned_image(record: Mapping[str, Any]) -> str:
     """Return a deployment's image, or an empty string if only its tag is known. A tag could move
     before another job promotes it."""
-    image = str(table(record, "revision").get("image") or "")
+    image = str(get_mapping(record, "revision").get("image") or "")
     return image if digest_of(image) else ""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from quorumshift.domain.text import one_line, page
+from quorumshift.domain.text import escape_control_characters, one_line
 
 
 def set_output(environment: Mapping[str, str], name: str, value: str) -> None:
@@ -21,4 +21,4 @@ def add_to_summary(environment: Mapping[str, str], markdown: str) -> None:
 def _append(file: str | None, text: str) -> None:
     if file:
         with Path(file).open("a", encoding="utf-8") as opened:
-            opened.write(page(text))
+            opened.write(escape_control_characters(text))

@@ -31,9 +31,9 @@ from quorumshift.domain.cluster.state import ACTIVITY_SINCE
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.text import markdown
+from quorumshift.report.execution_data import Document
 from quorumshift.report.github import JobLog
 from quorumshift.report.guard_view import is_outage
-from quorumshift.report.reading import Document
 from quorumshift.report.record import titled
 
 _GOES_ON = "Any deployment in progress will continue. Check it with `quorumshift status`."

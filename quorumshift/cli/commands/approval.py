@@ -6,7 +6,7 @@ import argparse
 from functools import partial
 from typing import Any
 
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, put, somebody, with_service
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest
@@ -62,11 +62,13 @@ def _add_options(command: Any) -> None:
 def _decide(service: Service, options: argparse.Namespace, *, approved: bool) -> int:
     command = "approve" if approved else "reject"
     if hold := service.views.hold():
-        return say(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
+        return report_exit(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
     running = service.deployments.active()
     if running is None or options.deployment not in (None, running):
         text = f"the deployment in progress is {running}, not {options.deployment}"
-        return say(command, text if running else "no deployment is in progress", ExitCode.REFUSED)
+        return report_exit(
+            command, text if running else "no deployment is in progress", ExitCode.REFUSED
+        )
     try:
         pause, said = service.approver.decide(
             running,
@@ -76,7 +78,7 @@ def _decide(service: Service, options: argparse.Namespace, *, approved: bool) ->
             comment=options.comment,
         )
     except InvalidRequest as error:
-        return say(command, error, ExitCode.REFUSED)
+        return report_exit(command, error, ExitCode.REFUSED)
     service.views.log_overruling(command, running, options.initiator or somebody(), options.comment)
     document = {
         "deployment": running,

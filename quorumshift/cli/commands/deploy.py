@@ -18,7 +18,7 @@ from quorumshift.cli.commands.watch import (
     conclude,
     follow,
 )
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -211,7 +211,7 @@ def run(options: argparse.Namespace) -> int:
 
     if options.apply_settings and options.task_definition is not None:
         why = "--apply-settings is not allowed with --task-definition"
-        return say("deploy", why, ExitCode.USAGE)
+        return report_exit("deploy", why, ExitCode.USAGE)
     file = options.task_definition if names_a_file(options.task_definition or "") else None
     request = {
         "image": options.image,
@@ -253,10 +253,10 @@ def start(
             f"--execution-name {name!r} is not valid; use 1 to {LONGEST_NAME} letters, digits, "
             "'-' or '_', and do not start with '-'"
         )
-        return say(command, what, ExitCode.USAGE)
+        return report_exit(command, what, ExitCode.USAGE)
     if not (options.yes or options.dry_run) and not (sys.stdin.isatty() and sys.stderr.isatty()):
         what = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
-        return say(command, what, ExitCode.USAGE)
+        return report_exit(command, what, ExitCode.USAGE)
     return explained(
         command,
         options,
@@ -274,7 +274,7 @@ def _start(
     path: str | None,
 ) -> int:
     from quorumshift.cli.definition_file import read_definition
-    from quorumshift.cli.preview import DefinitionFile, fitted, without_defaults
+    from quorumshift.cli.preview import DefinitionFile, adapt_request_to_stacks, without_defaults
     from quorumshift.domain.request.containers import PENDING_IMAGE
 
     file = DefinitionFile(path, read_definition(path, os.environ)) if path else None
@@ -299,7 +299,7 @@ def _start(
     if known:
         request = without_defaults(request, service.configuration.deployment, known.request)
     else:
-        request, _ = fitted(service, request)
+        request, _ = adapt_request_to_stacks(service, request)
     return launch(command, service, name, request, options)
 
 
@@ -359,7 +359,7 @@ def _previewed(
         is_rollback = goes_back or checked.goes_back
         preview = requests.report_drift(preview, service.drift, request, is_rollback=is_rollback)
     if not preview.refusals:
-        too_old = requests.fitted(service, request)[1]
+        too_old = requests.adapt_request_to_stacks(service, request)[1]
         if not file and not (checked.source or (checked.image and not checked.task_definition)):
             too_old = too_old or requests.why_not_copied(service, request, preview)
         if checked.source and (file or checked.task_definition):
@@ -376,7 +376,7 @@ def _ended(
     command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
 ) -> int | None:
     """Return the exit code if the deployment is not started, after printing the JSON result."""
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
 
     code = _refused(command, preview, options, unwatched=unwatched)
     if code is not None and options.output == "json":
@@ -390,16 +390,18 @@ def _refused(
 ) -> int | None:
     """Return the exit code if a check or the operator refuses the deployment."""
     if preview.refusals:
-        return say(command, f"deployment not started: {preview.refusals[0]}", ExitCode.REFUSED)
+        return report_exit(
+            command, f"deployment not started: {preview.refusals[0]}", ExitCode.REFUSED
+        )
     if options.dry_run:
-        return say(command, "dry run complete; nothing was started", ExitCode.DEPLOYED)
+        return report_exit(command, "dry run complete; nothing was started", ExitCode.DEPLOYED)
     risk = " with all alarms ignored" if unwatched else ""
     risk = ", even though it cannot be undone" if preview.irreversible else risk
     kind = "rollback" if command == "rollback" else "deployment"
     action = "Stop the current deployment and start" if preview.replaces else "Start"
     if options.yes or confirmed(f"{action} this {kind}{risk}? [y/N] "):
         return None
-    return say(command, "cancelled; nothing was started", ExitCode.REFUSED)
+    return report_exit(command, "cancelled; nothing was started", ExitCode.REFUSED)
 
 
 def _followed(

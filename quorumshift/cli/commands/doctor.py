@@ -98,11 +98,11 @@ def diagnosis(service: Service) -> tuple[Group, ...]:
 
 
 def _facts(service: Service, expected: Expected) -> Facts:
-    from quorumshift.doctor.checks import Fact
+    from quorumshift.doctor.checks import QueryResult
     from quorumshift.doctor.diagnose import gather
     from quorumshift.doctor.queries import Facts, read_identity
 
     try:
         return gather(service.account, service.observe_at_once, expected)
     except ObservationFailed as error:  # no such profile, no region: no query can run
-        return Facts({read_identity: Fact(unknown=str(error))})
+        return Facts({read_identity: QueryResult(unknown=str(error))})

@@ -14,7 +14,7 @@ from quorumshift.cli.errors import ExitCode, add_debug, ended
 from quorumshift.cli.output import put_text
 from quorumshift.cli.service import command_line, default_configuration, tell
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
-from quorumshift.domain.text import and_list, page
+from quorumshift.domain.text import and_list, escape_control_characters
 
 _SERVICE = re.compile(r"(?:arn:[\w-]+:ecs:([\w-]+):\d{12}:(?:service|cluster)/)?([\w-]+)/([\w-]+)")
 """Region, cluster and service."""
@@ -130,7 +130,7 @@ def _run(options: argparse.Namespace) -> int:
         text, left, preset = (
             _from_service(options) if options.from_service else (draft(name), (), "")
         )
-        files = {target: page(text).encode()}
+        files = {target: escape_control_characters(text).encode()}
         first = "" if options.from_service else "edit the file for your service, then "
         doctor = command_line("doctor", options, with_file=True)
         then = f"{'resolve the to-do items above, then ' if left else first}run `{doctor}`"

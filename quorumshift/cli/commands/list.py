@@ -9,7 +9,7 @@ import threading
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, ended, say
+from quorumshift.cli.errors import ExitCode, ended, report_exit
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import add_account, add_output, tell
 from quorumshift.domain.errors import ObservationFailed
@@ -44,7 +44,7 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.adopt.unguarded import find_unguarded
     from quorumshift.cli.listing import rows_of
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
     from quorumshift.names import Names
 
     names, lock = Names("quorumshift"), threading.Lock()
@@ -77,15 +77,15 @@ def _run(options: argparse.Namespace) -> int:
     elif unguarded:
         put_out(_unguarded_page(account.region, unguarded))
     if trouble:
-        return say("list", trouble, ExitCode.BROKEN)
+        return report_exit("list", trouble, ExitCode.BROKEN)
     return ExitCode.BROKEN if any(one.trouble for one in rows) else ExitCode.OK
 
 
 def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
-    from quorumshift.domain.observing import NOT_GUARDED
+    from quorumshift.domain.observe_only_text import NOT_GUARDED
     from quorumshift.domain.overview import OBSERVING
     from quorumshift.report.nodes import aligned
-    from quorumshift.report.wrapping import folded, width
+    from quorumshift.report.wrapping import width, wrap_with_prefix
 
     if not rows:
         return f"No guards found in {region}."
@@ -107,13 +107,20 @@ def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
         head, *others = aligned(table, [name for name in columns if name != "cluster"])
         lines = [head]
         for line, row in zip(others, rows, strict=True):
-            lines += [line, *folded("  in ", row.cluster)]
+            lines += [line, *wrap_with_prefix("  in ", row.cluster)]
     for row in rows:
-        lines += folded(f"{row.guard}: ", NOT_GUARDED) if row.phase == OBSERVING else ()
-    lines += (line for one in rows if one.trouble for line in folded(f"{one.guard}: ", one.trouble))
+        lines += wrap_with_prefix(f"{row.guard}: ", NOT_GUARDED) if row.phase == OBSERVING else ()
+    lines += (
+        line
+        for one in rows
+        if one.trouble
+        for line in wrap_with_prefix(f"{one.guard}: ", one.trouble)
+    )
     for row in (row for row in rows if row.reported):
         status = f"`quorumshift status --guard {row.guard} --region {region}`"
-        lines += folded(f"{row.guard}: ", f"open alerts: {', '.join(row.reported)}; see {status}")
+        lines += wrap_with_prefix(
+            f"{row.guard}: ", f"open alerts: {', '.join(row.reported)}; see {status}"
+        )
     return "\n".join(lines)
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift import bundle
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.output import put_out
 
 INDEX = "index"
@@ -158,12 +158,12 @@ def _run(options: argparse.Namespace) -> int:
     given, anchor = resolve(options.page)
     files = pages()
     if given not in files:
-        return say(
+        return report_exit(
             "manual", f"unknown page {given!r}; choose from {', '.join(files)}", ExitCode.USAGE
         )
     text = files[given].read_text(encoding="utf-8")
     if anchor and anchor not in (found := sections(text)):
-        return say(
+        return report_exit(
             "manual",
             f"unknown section {anchor!r}; choose from {', '.join(found)}",
             ExitCode.USAGE,

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed
 from quorumshift.cli.durations import seconds_of
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, put, somebody, tell, with_service
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import first_line
 
 if TYPE_CHECKING:
-    from quorumshift.guard.overruling import Overruler
+    from quorumshift.guard.operator_overrides import Overruler
 
 _HOUR, _LONGEST_SECONDS = 3600, 48 * 3600
 
@@ -24,7 +24,7 @@ def overruler(service: Service) -> Overruler:
     from typing import cast
 
     from quorumshift.guard.deployments import RollingDeployments
-    from quorumshift.guard.overruling import Overruler
+    from quorumshift.guard.operator_overrides import Overruler
     from quorumshift.names import RECONCILE
 
     if not service.node_by_node:
@@ -87,7 +87,7 @@ def add_unlock(command: Any) -> None:
 
 
 def _unlock(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
 
     if bool(options.nodes) == options.all:
         raise InvalidRequest(
@@ -107,7 +107,7 @@ def _unlock(service: Service, options: argparse.Namespace) -> int:
     unlock, risk = guard.planned(options.nodes, options.seconds, by, why)
     tell(risk)
     if not options.yes and not confirmed(f"Unlock {unlock.nodes}? [y/N] "):
-        return say("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
+        return report_exit("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
     document = {**to_json(unlock), "released": guard.unlock(unlock)}
     text = f"{unlock.text} When you are done, run `quorumshift resume`."
     put(options.output, document, lambda: text)
@@ -137,7 +137,7 @@ def _pause(service: Service, options: argparse.Namespace) -> int:
     why = first_line(options.reason)
     if not ((record := guard.unfinished()) and guard.pause(record, f"{by} ({why})" if why else by)):
         why = "no deployment is rolling out, so there is nothing to pause; see `quorumshift status`"
-        return say("pause", why, ExitCode.REFUSED)
+        return report_exit("pause", why, ExitCode.REFUSED)
     service.views.log_overruling("pause", record.id, by, why)
     text = (
         f"Deployment {record.id} will pause before the next node. To continue, run "

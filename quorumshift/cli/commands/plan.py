@@ -6,7 +6,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from quorumshift.cli.errors import ExitCode, broke, say
+from quorumshift.cli.errors import ExitCode, broke, report_exit
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import Service, add_options
 from quorumshift.cli.views import BadObservation
@@ -60,11 +60,11 @@ def run(options: argparse.Namespace) -> int:
     try:
         return _run(options)
     except (InvalidConfiguration, InvalidRequest, BadObservation) as error:
-        return say("plan", error, ExitCode.USAGE)
+        return report_exit("plan", error, ExitCode.USAGE)
     except ObservationFailed as error:
-        return say("plan", error, ExitCode.BROKEN)
+        return report_exit("plan", error, ExitCode.BROKEN)
     except KeyboardInterrupt:
-        return say("plan", "interrupted", ExitCode.INTERRUPTED)
+        return report_exit("plan", "interrupted", ExitCode.INTERRUPTED)
     except Exception as error:  # noqa: BLE001 # one line for whatever we did not think of
         return broke("plan", error)
 

@@ -10,7 +10,7 @@ from quorumshift.cli.output import put_out
 from quorumshift.cli.service import Service, add_account, add_which, explained, tell
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.text import as_json
-from quorumshift.report.wrapping import folded
+from quorumshift.report.wrapping import wrap_with_prefix
 
 if TYPE_CHECKING:
     from quorumshift.install.lookups import LookedUp
@@ -73,7 +73,7 @@ def _for_guard(service: Service, options: argparse.Namespace) -> int:
 
 
 def _print(policy: dict[str, Any], options: argparse.Namespace) -> int:
-    from quorumshift.install.parts import INLINE, MANAGED, parts_of, size
+    from quorumshift.install.policy_splitting import INLINE, MANAGED, parts_of, size
 
     parts = parts_of(policy)
     if options.part is None:
@@ -124,4 +124,4 @@ def _look_up(service: Service, kind: str) -> LookedUp:
 
 
 def _note(text: str) -> None:
-    tell("\n".join(folded("", text)))
+    tell("\n".join(wrap_with_prefix("", text)))

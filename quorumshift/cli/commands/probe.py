@@ -8,11 +8,11 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 
 if TYPE_CHECKING:
-    from quorumshift.probe.questions import Finding, Left
+    from quorumshift.probe.questions import Finding, LeftoverResource
 
 VERB = "probe"
 ANSWERED = 0
@@ -74,12 +74,12 @@ def run(options: argparse.Namespace) -> int:
         return _list(options)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         what = "can't ask for confirmation without a terminal; add --yes to skip it"
-        return say(VERB, what, ExitCode.USAGE)
+        return report_exit(VERB, what, ExitCode.USAGE)
     return explained(VERB, options, lambda service: _run(service, options))
 
 
 def _list(options: argparse.Namespace) -> int:
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
     from quorumshift.probe.questions import QUESTIONS
     from quorumshift.probe.report import questions_as_text
 
@@ -89,15 +89,15 @@ def _list(options: argparse.Namespace) -> int:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
     from quorumshift.probe.report import finding_as_text
-    from quorumshift.report.wrapping import folded
+    from quorumshift.report.wrapping import wrap_with_prefix
 
     cluster = options.cluster or service.names.cluster
     name = f"{PREFIX}-{secrets.token_hex(3)}"
-    tell("\n".join(folded("", _COSTS.format(cluster=cluster, name=name))))
+    tell("\n".join(wrap_with_prefix("", _COSTS.format(cluster=cluster, name=name))))
     if not options.yes and not confirmed("Run the probe? [y/N] "):
-        return say(VERB, "cancelled; nothing was created", ExitCode.REFUSED)
+        return report_exit(VERB, "cancelled; nothing was created", ExitCode.REFUSED)
     found, left = _ask(service, options, cluster, name)
     document = {**to_json(found), "left": to_json(left)}
     put(options.output, document, lambda: finding_as_text(found))
@@ -106,7 +106,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
 def _ask(
     service: Service, options: argparse.Namespace, cluster: str, name: str
-) -> tuple[Finding, tuple[Left, ...]]:
+) -> tuple[Finding, tuple[LeftoverResource, ...]]:
     """Run one probe. Returns its finding and the leftover resources, which are always reported."""
     import functools
 
@@ -116,12 +116,12 @@ def _ask(
     from quorumshift.probe.report import left_as_text
     from quorumshift.probe.rolling import RollingProbes
     from quorumshift.probe.sandbox.codedeploy import sandbox_for
+    from quorumshift.probe.sandbox.infrastructure import Removals
     from quorumshift.probe.sandbox.rolling import RollingSandbox
-    from quorumshift.probe.sandbox.surroundings import Removals
 
     clock = SystemClock()
     removals = Removals(clock, tell)
-    left: tuple[Left, ...] = ()
+    left: tuple[LeftoverResource, ...] = ()
     try:
         ask = functools.cache(service.account.client)
         kind, probes = (

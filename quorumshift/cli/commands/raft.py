@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from quorumshift import registry
 from quorumshift.cli.durations import exact_seconds_of
-from quorumshift.cli.errors import ExitCode, add_debug, ended, say
+from quorumshift.cli.errors import ExitCode, add_debug, ended, report_exit
 from quorumshift.cli.signals import answer_with
 from quorumshift.config.keys import OPTIONAL, PEER_PORT
 from quorumshift.domain.cluster.policy import Policy
@@ -167,7 +167,7 @@ def _run(options: argparse.Namespace) -> int:
             groups.append(check.changes(nodes.spare))
     put_checks(options.output, groups)
     if stopped.is_set():
-        return say(
+        return report_exit(
             "raft",
             "interrupted; the results above show which changes were reverted",
             ExitCode.INTERRUPTED,

@@ -9,14 +9,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.functions import RecoverFunction
-    from quorumshift.domain.recovery.lone_restart import Recovered, RecoveryPlan, SavedSnapshot
+    from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryPlan, SavedSnapshot
 
 DONE = 0
 """The exit code if the cluster has a quorum, restored or not. Others: ``ExitCode``."""
@@ -107,7 +107,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if (refused := _asked(service.names.root, found.plan, options)) is not None:
         if options.output == "json":
             _show(options, found)
-        return say("recover", f"nothing was changed: {refused}", ExitCode.REFUSED)
+        return report_exit("recover", f"nothing was changed: {refused}", ExitCode.REFUSED)
     if found.plan.can_be_saved and not options.no_snapshot:
         _save(function, found.plan.address)
     return _recover(function, found.plan, options)
@@ -116,7 +116,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 def _observed_plan(service: Service) -> RecoveryPlan:
     """Say whether the guarded cluster has a quorum. The steps must show without the functions."""
     from quorumshift.domain.cluster.health import health_of
-    from quorumshift.domain.recovery.lone_restart import RecoveryDecision, RecoveryPlan
+    from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 
     try:
         cluster = service.observe_at_once.look(None).cluster
@@ -137,7 +137,11 @@ def _leave_to_operator(
 ) -> int:
     """Show a plan that no function carries out, with the snapshot and the server's own steps."""
     from quorumshift.cli.backups import restore_steps
-    from quorumshift.domain.recovery.lone_restart import ManualRestore, Recovered, RecoveryDecision
+    from quorumshift.domain.recovery.quorum_recovery import (
+        ManualRestore,
+        Recovered,
+        RecoveryDecision,
+    )
     from quorumshift.report.backups import best_of, cautions
 
     restore = None
@@ -211,7 +215,7 @@ def _asked(name: str, plan: RecoveryPlan, options: argparse.Namespace) -> str | 
 
 
 def _show(options: argparse.Namespace, found: Recovered) -> None:
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
 
     put(options.output, to_json(found), lambda: _page(found))
 

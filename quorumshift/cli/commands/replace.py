@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import confirmed, default_name
 from quorumshift.cli.commands.watch import PATIENCE_SECONDS, show_to_the_end
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, add_wait, explained, put, somebody, tell
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
-from quorumshift.report.wrapping import folded, log_line
+from quorumshift.report.wrapping import log_line, wrap_with_prefix
 
 if TYPE_CHECKING:
     from quorumshift.cli.service import Cluster
@@ -61,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
     """Replace the node; return the exit code."""
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         what = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
-        return say(COMMAND, what, ExitCode.USAGE)
+        return report_exit(COMMAND, what, ExitCode.USAGE)
     return explained(COMMAND, options, lambda service: _run(service, options))
 
 
@@ -73,27 +73,29 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if node := _hung(service, options):
         return _restart(service, node, options)
     if hold := service.views.hold():
-        return say(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
+        return report_exit(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
     if service.settings.services or service.settings.pooled:
         return _redeploy(service, options)
     cluster = Cluster(service)
     look = cluster.look(None)
     if look.release and COMMAND in look.release.cannot:
-        return say(COMMAND, f"nothing was changed: {look.release.lacks(COMMAND)}", ExitCode.REFUSED)
+        return report_exit(
+            COMMAND, f"nothing was changed: {look.release.lacks(COMMAND)}", ExitCode.REFUSED
+        )
     found = look.cluster.replacement
     if found is None or not _is_meant(found, look.cluster, options):
         node = _find(look.cluster, options)
         if refusal := _refusal(look, node, cluster):
-            return say(COMMAND, f"nothing was changed: {refusal}", ExitCode.REFUSED)
+            return report_exit(COMMAND, f"nothing was changed: {refusal}", ExitCode.REFUSED)
         tell(_preview(look.cluster, node, cluster))
         if not options.yes and (why := _asked(look, node, cluster)):
-            return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
+            return report_exit(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
         found = Replacement(task_id(node.task), look.cluster.desired, time.time())
         _begin(service, found)
         service.views.log_overruling(COMMAND, found.task, somebody(), "")
     elif look.busy and look.cluster.desired <= found.tasks:
         text = f"cannot add a replacement task while deployment {look.busy} is in progress."
-        return say(
+        return report_exit(
             COMMAND, f"{text} If the node still exists afterwards, try again", ExitCode.REFUSED
         )
     elif (
@@ -112,7 +114,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         return _follow(service, cluster, found, options)
     except KeyboardInterrupt:
         text = f"the replacement continues in the background. To follow it again, run: {again}"
-        return say(COMMAND, text, ExitCode.INTERRUPTED)
+        return report_exit(COMMAND, text, ExitCode.INTERRUPTED)
 
 
 def _hung(service: Service, options: argparse.Namespace) -> Node | None:
@@ -137,9 +139,9 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
         "immediately, and ECS will start a replacement."
     )
     if not options.yes and not confirmed("Stop the task? [y/N] "):
-        return say(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
+        return report_exit(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
     if not options.yes and not ((now := _hung(service, options)) and now.task == node.task):
-        return say(
+        return report_exit(
             COMMAND,
             "the task was not stopped, because the cluster's state changed while waiting for "
             "confirmation",
@@ -162,7 +164,7 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
     deadline = time.time() + minutes * 60
     while not any(one.report and one.task not in known for one in _look(cluster).cluster.voters):
         if time.time() >= deadline:
-            return say(
+            return report_exit(
                 COMMAND, f"no new voter responded within {minutes} minutes. {then}", ExitCode.BROKEN
             )
         time.sleep(PAUSE_SECONDS)
@@ -187,21 +189,25 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
     if state.busy or its is None:
         why = f"{options.node} has no running task, and ECS will start one automatically"
         why = f"deployment {state.busy} is in progress" if state.busy else why
-        return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
+        return report_exit(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
     prospect = predict(service, state, [its.name])
     if not prospect.safe:
         why = f"stopping this node is not safe: {prospect.plan.sentence}"
-        return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
+        return report_exit(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
     restarts = any(turn.restarts for turn in prospect.order)
     rows = {
         "service": f"{its.name} will be redeployed with its current revision",
         "order": summary(prospect),
         "new task": f"starts {'after' if restarts else 'before'} the old task stops",
     }
-    tell("\n".join(line for name, text in rows.items() for line in folded(f"{name:<11}", text)))
+    tell(
+        "\n".join(
+            line for name, text in rows.items() for line in wrap_with_prefix(f"{name:<11}", text)
+        )
+    )
     nodes = "the node" if its.desired == 1 else f"all {its.desired} nodes"
     if not options.yes and not confirmed(f"Replace {nodes} in service {its.name}? [y/N] "):
-        return say(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
+        return report_exit(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
     name, request = default_name(datetime.now(UTC), who := somebody()), {"restart": its.name}
     execution, _ = service.executions.start(name, {**request, "initiator": who})
     document = {"task": task_id(task), "tasks": its.desired, "ending": "running"}
@@ -212,11 +218,13 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
     try:
         execution = show_to_the_end(service, execution, options)
     except KeyboardInterrupt:
-        return say(COMMAND, f"the replacement is still running and {goes_on}", ExitCode.INTERRUPTED)
+        return report_exit(
+            COMMAND, f"the replacement is still running and {goes_on}", ExitCode.INTERRUPTED
+        )
     if execution.status != "SUCCEEDED":
         refused = ending(execution.status, service.executions.place(execution.id))
         code = ExitCode.REFUSED if refused is ExecutionResult.REFUSED else ExitCode.BROKEN
-        return say(COMMAND, execution.cause or f"execution {name} was stopped", code)
+        return report_exit(COMMAND, execution.cause or f"execution {name} was stopped", code)
     text = f"Replaced. Service {its.name} now runs {_NEW[its.desired > 1]}."
     put(options.output, {**document, "ending": "replaced"}, lambda: text)
     return REPLACED
@@ -322,7 +330,9 @@ def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
         ),
         "finally": f"set the desired count back to {seen.desired} and restore auto scaling",
     }
-    return "\n".join(line for name, text in rows.items() for line in folded(f"{name:<11}", text))
+    return "\n".join(
+        line for name, text in rows.items() for line in wrap_with_prefix(f"{name:<11}", text)
+    )
 
 
 def _follow(
@@ -337,7 +347,7 @@ def _follow(
         look = _look(cluster)
         if look.busy:
             text = f"deployment {look.busy} has started and will replace every node"
-            return say(COMMAND, text, ExitCode.BROKEN)
+            return report_exit(COMMAND, text, ExitCode.BROKEN)
         text = _standing(look.cluster, cluster)
         if text != told:
             tell(log_line(f"{clock(time.time() - found.since):>8}  ", text, sys.stderr))
@@ -348,7 +358,7 @@ def _follow(
                 "timed out removing the node, so it may still be a member. Run `quorumshift plan` "
                 "to see why"
             )
-            return say(COMMAND, text, ExitCode.BROKEN)
+            return report_exit(COMMAND, text, ExitCode.BROKEN)
         if progress is ReplacementProgress.LEFT:  # by us, or by the periodic reconciler
             break
         time.sleep(PAUSE_SECONDS)
@@ -372,8 +382,8 @@ def _look(cluster: Cluster) -> ClusterState:
 
 def _standing(seen: ClusterObservation, cluster: Cluster) -> str:
     """Summarize tasks and members in one line."""
-    from quorumshift.domain.data import to_json
-    from quorumshift.report.reading import cluster_line
+    from quorumshift.domain.serialization import to_json
+    from quorumshift.report.execution_data import cluster_line
 
     tasks = sum(node.task is not None for node in seen.nodes)
     return f"{tasks} tasks; {cluster_line(to_json(cluster.verdict(seen).evidence))}"

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.cli.commands.deploy import confirmed, default_name, launch
 from quorumshift.cli.commands.overrule import overruler
 from quorumshift.cli.commands.watch import add_timeout, conclude
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -29,7 +29,7 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 
 if TYPE_CHECKING:
-    from quorumshift.guard.overruling import Overruler
+    from quorumshift.guard.operator_overrides import Overruler
     from quorumshift.ports.deployments import NodeByNode
 
 COMMAND = "resume"
@@ -205,4 +205,4 @@ def _accept(service: Service, nodes: NodeByNode, options: argparse.Namespace) ->
 
 
 def _refuse(why: str) -> int:
-    return say(COMMAND, f"nothing was started: {why}", ExitCode.REFUSED)
+    return report_exit(COMMAND, f"nothing was started: {why}", ExitCode.REFUSED)

@@ -15,20 +15,20 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.errors import ExitCode, ended, say
+from quorumshift.cli.errors import ExitCode, ended, report_exit
 from quorumshift.cli.installation import how_to_add
 from quorumshift.cli.nested import run_nested
 from quorumshift.cli.service import add_account, add_output, command_line, put, tell
 from quorumshift.cli.signals import heed
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
 from quorumshift.report.wrapping import log_line
 from quorumshift.selftest.names import PATTERN, PREFIX, RunNames
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.account import Account
-    from quorumshift.probe.questions import Left
+    from quorumshift.probe.questions import LeftoverResource
     from quorumshift.selftest.result import SelftestResult
 
 COMMAND = "selftest"
@@ -126,7 +126,7 @@ def _check_usage(options: argparse.Namespace, names: RunNames) -> None:
 def _test(account: Account, names: RunNames, options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.domain.request.images import as_pulled
-    from quorumshift.probe.sandbox.surroundings import IMAGE
+    from quorumshift.probe.sandbox.infrastructure import IMAGE
     from quorumshift.selftest import report
     from quorumshift.selftest.network import choose_network
     from quorumshift.selftest.removal import Remover
@@ -143,7 +143,7 @@ def _test(account: Account, names: RunNames, options: argparse.Namespace) -> int
     tell(f"account {account.id} in {account.region}")
     tell(report.announcement(names, network, image, clean))
     if not (options.yes or confirmed("Run the test? [y/N] ")):
-        return say(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
+        return report_exit(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
 
     clock, progress = SystemClock(), _progress()
     profile = ["--profile", options.profile] if options.profile else []
@@ -200,9 +200,9 @@ def _clean(account: Account, options: argparse.Namespace) -> int:
     if runs:
         tell(f"Self-tests in account {account.id}, {account.region}: {and_list(found)}")
         if not (options.yes or confirmed("Remove them, even if they are still running? [y/N] ")):
-            return say(COMMAND, "cancelled; nothing was removed", ExitCode.REFUSED)
+            return report_exit(COMMAND, "cancelled; nothing was removed", ExitCode.REFUSED)
         text = f"Removed {and_list(found)}."
-    left: tuple[Left, ...] = ()
+    left: tuple[LeftoverResource, ...] = ()
     for run in runs:
         remover = Remover(account, run, _clean_command(run, options), SystemClock(), _progress())
         remover.expect_all()

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
     Service,
     add_execution,
@@ -20,8 +20,8 @@ from quorumshift.cli.service import (
     tell,
     with_service,
 )
-from quorumshift.domain.data import table
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, Transient
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
@@ -51,9 +51,9 @@ def add_status(command: Any) -> None:
 
 
 def _status(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.domain.data import to_json
-    from quorumshift.report.answers import answers
+    from quorumshift.domain.serialization import to_json
     from quorumshift.report.pages import status_page
+    from quorumshift.report.status_summary import answers
 
     hold = service.views.hold()
     deployment = _under_way(service)
@@ -104,7 +104,7 @@ def _tags(service: Service, image: str) -> list[str]:
 
 def _healthy_tasks(found: dict[str, Any], nodes: Sequence[NodeRow]) -> set[str] | None:
     """The tasks of the healthy voters; ``None``: the cluster was not observed."""
-    healthy = table(table(found, "cluster"), "evidence").get("healthy") or ()
+    healthy = get_mapping(get_mapping(found, "cluster"), "evidence").get("healthy") or ()
     return {str(one.task) for one in nodes if one.address in healthy} if found["cluster"] else None
 
 
@@ -146,8 +146,8 @@ def _record(service: Service, last: Any) -> dict[str, Any] | None:
 
 
 def _deployment(service: Service, deployment: Deployment | None) -> dict[str, Any] | None:
-    from quorumshift.domain.data import to_json
     from quorumshift.domain.deployment.progress import StageStatus
+    from quorumshift.domain.serialization import to_json
 
     if deployment is None:
         return None
@@ -162,8 +162,8 @@ def look_at_cluster(
     """Return the cluster's state, its nodes, and a deployment that has started since the last
     call."""
     from quorumshift.cli.service import Cluster
-    from quorumshift.domain.data import to_json
     from quorumshift.domain.recovery.gaps import as_deployed, find_gaps
+    from quorumshift.domain.serialization import to_json
 
     try:
         cluster = Cluster(service)
@@ -208,7 +208,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.health import Decision
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
     from quorumshift.report.pages import verdict_as_text
     from quorumshift.usecases.observer import HealthWait
 
@@ -279,7 +279,7 @@ def _limit(text: str) -> int:
 
 
 def _history(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
     from quorumshift.report.pages import actions_page, history_page
     from quorumshift.report.record import record
 
@@ -344,7 +344,7 @@ def _report(service: Service, options: argparse.Namespace) -> int:
     try:
         file.write_text(as_html(document), encoding="utf-8")
     except OSError as error:
-        return say("report", f"cannot write {file}: {error.strerror}", ExitCode.BROKEN)
+        return report_exit("report", f"cannot write {file}: {error.strerror}", ExitCode.BROKEN)
     written = {"file": str(file), "execution": execution.name, "ending": document["ending"]}
     put(options.output, written, lambda: f"{document['title']}: {file}")
     return ExitCode.OK

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.cli.documents import DOCUMENTS, schema
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.output import put_out
 from quorumshift.domain.text import as_json
 
@@ -37,7 +37,7 @@ def _schema(options: argparse.Namespace) -> int:
 
     document = DOCUMENTS.get(options.of) or document_of_another(options.of)
     if document is None:
-        return say("schema", why_no_rehearsals(), ExitCode.USAGE)
+        return report_exit("schema", why_no_rehearsals(), ExitCode.USAGE)
     put_out(as_json(schema(options.of, document)))
     return ExitCode.OK
 

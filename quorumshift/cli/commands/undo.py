@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import add_approval, add_start_options, start
 from quorumshift.cli.commands.watch import PAUSE_SECONDS, follow
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -68,7 +68,7 @@ def add_stop(command: Any) -> None:
 
 
 def _stop(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.domain.data import to_json
+    from quorumshift.domain.serialization import to_json
     from quorumshift.usecases.stopping import StopEffect
 
     latest, nodes = service.execution(options.execution), service.node_by_node
@@ -89,7 +89,7 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
                 "the rollback is blocked, because no Step Functions execution has started for "
                 "it. Run `quorumshift doctor`"
             )
-            return say("stop", why, ExitCode.BROKEN)
+            return report_exit("stop", why, ExitCode.BROKEN)
         done = replace(done, text=f"deployment {done.deployment} was rolled back")
         put(options.output, {"execution": execution.name, **to_json(done)}, lambda: done.text)
         return ExitCode.ROLLED_BACK

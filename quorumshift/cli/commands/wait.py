@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli import waiting
 from quorumshift.cli.commands.watch import add_timeout, show_to_the_end
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import CODES, Service, add_options, put, tell, with_service
 from quorumshift.domain.errors import InvalidRequest
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
-    from quorumshift.report.reading import Document
+    from quorumshift.report.execution_data import Document
 
 
 def add_to(command: Any) -> None:
@@ -61,7 +61,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
                 f"timed out (--timeout) waiting for execution {last.name} to finish, so "
                 f"{options.program[0]} was not run"
             )
-            return say("wait", why, ExitCode.BROKEN)
+            return report_exit("wait", why, ExitCode.BROKEN)
         overtaken = last.id if service.executions.describe(last.id).running else ""
     guard = _Guard(service, options, deadline)
     last = next(service.executions.newest(1), None)
@@ -116,7 +116,7 @@ def _print(outcome: waiting.Outcome, tool_code: int, form: str) -> None:
     elif outcome.unchanged:
         put(form, {"unchanged": True, **of_tool}, lambda: waiting.UNCHANGED)
     for error in outcome.errors:
-        say("wait", error, outcome.code)
+        report_exit("wait", error, outcome.code)
 
 
 def _left(deadline: float) -> float:

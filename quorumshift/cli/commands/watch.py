@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from quorumshift.cli.durations import seconds_of
-from quorumshift.cli.errors import ExitCode, code_of, say
+from quorumshift.cli.errors import ExitCode, code_of, report_exit
 from quorumshift.cli.output import drawable
 from quorumshift.cli.service import (
     CODES,
@@ -117,10 +117,10 @@ def follow(
             reached = partial(has_reached, point=until) if until else None
             execution = _to_the_end(service, execution, timeline, view, reached, timeout)
     except KeyboardInterrupt:
-        return say(command, goes_on, ExitCode.INTERRUPTED)
+        return report_exit(command, goes_on, ExitCode.INTERRUPTED)
     if execution.running and not (until and has_reached(timeline.document, until)):
         conclude(service, execution, options.output, timeline.entries)
-        return say(
+        return report_exit(
             command, f"timed out after {timeout} s (--timeout), but {goes_on}", ExitCode.BROKEN
         )
     if execution.running:
@@ -147,8 +147,8 @@ def conclude(
     service: Service, execution: Execution, form: str, told: list[Any] | None = None
 ) -> int:
     """Print the execution's record, and return the matching exit code."""
-    from quorumshift.domain.data import to_json
     from quorumshift.domain.messages.execution import ending
+    from quorumshift.domain.serialization import to_json
     from quorumshift.report.record import as_text, record
 
     place = service.executions.place(execution.id)
@@ -231,8 +231,8 @@ def _in_terminal(
     if form == "json" or not drawable(sys.stderr):
         yield _Lines(silent=from_now, show_result=show_result)
         return
-    from quorumshift.report.picture import Drawn
     from quorumshift.report.terminal import canvas
+    from quorumshift.report.watch_screen import Drawn
 
     drawn = Drawn(execution, page)
     visible = True

@@ -6,7 +6,7 @@ import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.observation import RaftView, Report, Task
+from quorumshift.domain.cluster.observation import MemberStatus, RaftView, Task
 from quorumshift.domain.cluster.storage import NodeData, is_on_volume
 
 
@@ -34,7 +34,7 @@ def find_misplaced(
     }
 
 
-def add_places(report: Report, task: Task, data: NodeData) -> Report:
+def add_places(report: MemberStatus, task: Task, data: NodeData) -> MemberStatus:
     """Add where the node's data is, so that the guard notices a move that no revision shows."""
     if task.storage_change is None:
         return report
@@ -59,7 +59,7 @@ def protect_data(view: RaftView, tasks: Sequence[Task]) -> RaftView:
             continue
         if complaint := misplaced.get(task.address):
             # Draining it would make its empty copies supersede the real ones on the volume.
-            report = replace(report, complaint=complaint, sole_copies=())
+            report = replace(report, unhealthy_reason=complaint, sole_copies=())
         elif data.only_copy and (move := task.explain_data_move(data.directories)):
             needed = f"is not safe to stop: it has the only copy of {data.only_copy}, and {move}"
             report = replace(report, needed=needed, loses_data=True)

@@ -19,11 +19,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     NodeCapabilities,
     RaftRole,
@@ -34,9 +33,10 @@ from quorumshift.domain.cluster.policy import (
     LimitedContract,
     Policy,
 )
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.text import and_list, comma_list, counted
 
-_TRUSTED = (Membership.CONFIRMED, Membership.DECLARED)
+_TRUSTED = (MemberListSource.CONFIRMED, MemberListSource.DECLARED)
 _PIECED_TOGETHER = (
     "The member list is inferred (raft.allow_inferred is set), so it may not include members that "
     "did not respond."
@@ -108,7 +108,7 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
 
 def _readiness(nodes: Sequence[Node]) -> ClusterHealth:
     """A declared node is healthy by its own word, with a leader or without."""
-    said = {n.address: n.report.complaint if n.report else "did not respond" for n in nodes}
+    said = {n.address: n.report.unhealthy_reason if n.report else "did not respond" for n in nodes}
     ready = tuple(node for node in nodes if not said[node.address])
     leader = next((node for node in ready if _follows(node, node, 0)), None)
     return ClusterHealth(None, leader, "", ready, {at: why for at, why in said.items() if why})
@@ -138,8 +138,8 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
         return node.other_cluster or "did not respond"
     if leader.report is None:
         raise ValueError(f"the leader {leader.address} did not report its status")
-    if report.complaint:
-        return report.complaint
+    if report.unhealthy_reason:
+        return report.unhealthy_reason
     if report.term != leader.report.term:
         return f"is in term {report.term} while the leader is in term {leader.report.term}"
     if report.leader != leader.raft_id:
@@ -169,14 +169,14 @@ def membership_problems(
     reasons = tuple(observation.unknown)
     if observation.membership in _TRUSTED or _allowed(observation, policy):
         return reasons
-    if observation.membership is Membership.UNKNOWN and reasons:  # they say why there is none
+    if observation.membership is MemberListSource.UNKNOWN and reasons:  # they say why there is none
         return reasons
-    if observation.membership is Membership.INFERRED and limited_nodes(observation):
+    if observation.membership is MemberListSource.INFERRED and limited_nodes(observation):
         return (*reasons, " ".join(explain_missing_list(observation, contract)))
     source = {
-        Membership.LOCAL: "it comes from a single member and may be out of date",
-        Membership.INFERRED: "it is inferred, because this service cannot list its members",
-        Membership.UNKNOWN: "no node returned it",
+        MemberListSource.LOCAL: "it comes from a single member and may be out of date",
+        MemberListSource.INFERRED: "it is inferred, because this service cannot list its members",
+        MemberListSource.UNKNOWN: "no node returned it",
     }[observation.membership]
     return (*reasons, f"The member list was not confirmed by a quorum: {source}.")
 
@@ -199,7 +199,7 @@ def never_confirmable(
     """Whether waiting cannot confirm the member list: the leader cannot list its members, and the
     policy does not allow an inferred list."""
     return (
-        observation.membership is Membership.INFERRED
+        observation.membership is MemberListSource.INFERRED
         and not policy.allow_inferred
         and health.leader is not None
         and is_limited(health.leader)
@@ -235,7 +235,7 @@ def _no_leader(members: Sequence[Node], term: int) -> str:
 
 
 def _allowed(observation: ClusterObservation, policy: Policy) -> bool:
-    return observation.membership is Membership.INFERRED and policy.allow_inferred
+    return observation.membership is MemberListSource.INFERRED and policy.allow_inferred
 
 
 def _follows(node: Node, leader: Node, term: int) -> bool:
@@ -275,7 +275,7 @@ class HealthEvidence:
     """How many healthy voters may still fail; ``None``: there is no leader to judge them by."""
     lag: int | None
     """How many log entries the slowest healthy voter is behind the leader."""
-    membership: Membership
+    membership: MemberListSource
     """How the member list was obtained."""
     at: float
     """When this was observed, in epoch seconds."""
@@ -399,7 +399,7 @@ def _judge(
     if not problems:
         waits = decision is Decision.PROCEED and observation.incomplete
         return (Decision.WAIT, observation.incomplete) if waits else (decision, reasons)
-    if decision is Decision.ABORT and observation.membership is Membership.CONFIRMED:
+    if decision is Decision.ABORT and observation.membership is MemberListSource.CONFIRMED:
         return decision, (*reasons, *problems)  # this much is known, whatever else is inconsistent
     waiting_helps = not never_confirmable(observation, health, policy)
     return Decision.WAIT if waiting_helps else Decision.ABORT, problems
@@ -427,7 +427,7 @@ def _judge_voters(
     tolerance = health.tolerance(len(voters))
     if tolerance >= policy.tolerance and not reasons:
         healthy = _healthy_text(voters, health, tolerance, policy)
-        inferred = observation.membership is Membership.INFERRED
+        inferred = observation.membership is MemberListSource.INFERRED
         return Decision.PROCEED, (healthy, _PIECED_TOGETHER) if inferred else (healthy,)
     if tolerance < policy.tolerance and (health.complaints or not reasons):
         changing = _membership_change_text(observation, health.leader, policy)

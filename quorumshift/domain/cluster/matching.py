@@ -19,12 +19,12 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
+    MemberStatus,
     Node,
     RaftMember,
     RaftRole,
     RaftView,
     Replacement,
-    Report,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -144,7 +144,7 @@ def _node(
 
 def _places(
     members: dict[str, RaftMember],
-    reports: Iterable[tuple[str, Report]],
+    reports: Iterable[tuple[str, MemberStatus]],
     successors: Collection[str],
 ) -> dict[str, str]:
     """Raft id → the address of the member's node. All addresses are different. ``successors``:

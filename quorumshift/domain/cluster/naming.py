@@ -55,7 +55,7 @@ def is_named(task: str | None, text: str) -> bool:
     return len(text) >= SHORT_ID and task_id(task).startswith(text)
 
 
-def named(text: str, names: Mapping[str, str]) -> str:
+def replace_addresses_with_names(text: str, names: Mapping[str, str]) -> str:
     """Return a sentence with names in place of addresses. One with a port, or in a URL, stays."""
     if not (found := sorted((at for at in names if at and at in text), key=len, reverse=True)):
         return text

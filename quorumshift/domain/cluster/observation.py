@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from quorumshift.domain.cluster.storage import NodeData, StorageChange
-from quorumshift.domain.data import once_stored_as, stored_as
+from quorumshift.domain.serialization import once_stored_as, stored_as
 
 
 class Colour(StrEnum):
@@ -35,7 +35,7 @@ class RaftRole(StrEnum):
     VOTER = "voter"
 
 
-class Membership(StrEnum):
+class MemberListSource(StrEnum):
     """Where the member list comes from.
 
     ``CONFIRMED``: read through a quorum. ``LOCAL``: one node's own view, which may be stale.
@@ -67,7 +67,7 @@ def _capabilities(joins_only: object) -> NodeCapabilities:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class MemberStatus:
     """What one member reports about itself. Indexes count log entries."""
 
     raft_id: str
@@ -92,7 +92,7 @@ class Report:
     """Why its cluster refuses writes, or what else is wrong; each with what to do about it."""
     learns: bool = False
     """Whether it believes that it is a learner."""
-    complaint: str = ""
+    unhealthy_reason: str = field(default="", metadata=stored_as("complaint"))
     """Why this node alone is not healthy, as the rest of a sentence that begins with its
     address."""
     sole_copies: tuple[str, ...] = ()
@@ -103,7 +103,7 @@ class Report:
     """The id of its cluster; empty: the server has none."""
     damaged: tuple[str, ...] = ()
     """The Raft ids of the members whose copy is damaged, by an alarm of the server itself."""
-    no_room: str = ""
+    no_space_reason: str = field(default="", metadata=stored_as("noRoom"))
     """Why it has no room for its copy of the data, as the rest of a sentence that begins with its
     address."""
     needed: str = ""
@@ -147,9 +147,9 @@ class RaftView:
 
     members: tuple[RaftMember, ...]
     """The member list."""
-    membership: Membership
+    membership: MemberListSource
     """How the member list was obtained."""
-    reports: Mapping[str, Report]
+    reports: Mapping[str, MemberStatus]
     """The report from each address that answered in time, member or not. The Raft id in a report
     decides which member is at that address."""
     unknown: tuple[str, ...] = ()
@@ -232,7 +232,7 @@ class Node:
     """When its task's ECS protection expires, in epoch seconds; ``None``: it is not protected."""
     raft_id: str | None = None
     """Its Raft id; ``None``: it is no member."""
-    report: Report | None = None
+    report: MemberStatus | None = None
     """What it reports about itself; ``None``: it did not answer in time, or is no member."""
     connections: int | None = None
     """How many users are connected to it, member or not; ``None``: it does not report it."""
@@ -292,7 +292,7 @@ class ClusterObservation:
     """Every task and every member, except :attr:`read_replicas`."""
     desired: int
     """How many tasks the service wants. ECS protects at most as many tasks at once."""
-    membership: Membership
+    membership: MemberListSource
     """How the member list was obtained."""
     unknown: tuple[str, ...] = ()
     """What could not be read, or is inconsistent, a sentence each."""
@@ -318,7 +318,7 @@ class ClusterObservation:
     @property
     def membership_unknown(self) -> bool:
         """Whether it is not known who votes now."""
-        return self.membership in (Membership.LOCAL, Membership.UNKNOWN)
+        return self.membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN)
 
     @property
     def has_proven_quorum(self) -> bool:
@@ -328,7 +328,7 @@ class ClusterObservation:
         can't recognize that while the others are down. So the list must have enough voters.
         """
         return (
-            self.membership is Membership.CONFIRMED
+            self.membership is MemberListSource.CONFIRMED
             and len(self.voters) >= quorum(self.desired_voters)
             and any(node.report for node in self.nodes)
         )
@@ -336,7 +336,7 @@ class ClusterObservation:
     @property
     def declared(self) -> bool:
         """Whether only the nodes' readiness is known, and no quorum."""
-        return self.membership is Membership.DECLARED
+        return self.membership is MemberListSource.DECLARED
 
     @property
     def noun(self) -> str:

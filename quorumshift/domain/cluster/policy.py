@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from quorumshift.domain.data import also_written_as
+from quorumshift.domain.serialization import also_written_as
 
 
 @dataclass(frozen=True, slots=True)

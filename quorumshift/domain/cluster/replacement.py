@@ -21,7 +21,7 @@ from quorumshift.domain.cluster.observation import (
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import read_fields
+from quorumshift.domain.serialization import read_fields
 
 TAG = "quorumshift:replace"
 """The name of the tags that hold the record (see ``tags``)."""

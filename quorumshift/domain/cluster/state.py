@@ -11,16 +11,16 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from quorumshift.domain.cluster.copies import Comparison
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     quorum,
 )
-from quorumshift.domain.data import from_json, stored_as
+from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.releases import StackRelease
+from quorumshift.domain.serialization import from_json, stored_as
 
 ACTIVITY_SINCE = "activitySince"
 """The key with which the GitHub action asks a guard's ``Observe`` only what ECS is deploying, and
@@ -64,7 +64,7 @@ def find_lost_quorum(seen: ClusterObservation) -> LostQuorum | None:
     membership is unknown."""
     voters = seen.voters
     answering = [node for node in voters if node.report]
-    confirmed = seen.membership is Membership.CONFIRMED or seen.declared
+    confirmed = seen.membership is MemberListSource.CONFIRMED or seen.declared
     if not voters or confirmed or len(answering) >= quorum(len(voters)):
         return None
     others = [node for node in voters if not node.report]

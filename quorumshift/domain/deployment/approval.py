@@ -15,7 +15,12 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, StageStatus
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStatus,
+    HookResult,
+    StageStatus,
+)
 
 BEFORE_TRAFFIC, BEFORE_HANDOVER = APPROVALS = ("before-traffic", "before-handover")
 """The names of the pauses, in their order."""
@@ -29,7 +34,7 @@ _TEST_URL = "testUrl"
 
 
 @dataclass(frozen=True, slots=True)
-class Pause:
+class ApprovalPoint:
     """A point at which a deployment can wait for an approval.
 
     ``name``: as the operator types it.
@@ -47,14 +52,14 @@ class Pause:
     then: str
 
 
-TRAFFIC = Pause(
+TRAFFIC = ApprovalPoint(
     BEFORE_TRAFFIC,
     "AfterAllowTestTraffic",
     "asksForApproval",
     "Approval",
     "users get the new version",
 )
-HANDOVER = Pause(
+HANDOVER = ApprovalPoint(
     BEFORE_HANDOVER,
     HANDOVER_STAGE,
     "asksForHandover",
@@ -77,7 +82,7 @@ class Approval:
     ``test_url``: where the operator can try green; empty if unknown, or if green has the traffic.
     """
 
-    pause: Pause
+    pause: ApprovalPoint
     question: str | None = None
     answer: HookResult | None = None
     until: float | None = None
@@ -94,7 +99,7 @@ class Approval:
         return self.until is not None and at >= self.until
 
 
-def approval_of(checks: Iterable[HookResult], pause: Pause | None = None) -> Approval:
+def approval_of(checks: Iterable[HookResult], pause: ApprovalPoint | None = None) -> Approval:
     """Read the evidence of one deployment. Without ``pause``: the latest one that has begun."""
     known = {check.name: check for check in checks}
     for each in [pause] if pause else reversed(PAUSES.values()):
@@ -121,7 +126,7 @@ def asking_for_handover(question: str, at: float) -> HookResult:
     return HookResult("BeforeHandover", True, reason, evidence)
 
 
-def answered(pause: Pause, *, approved: bool, who: str, comment: str = "") -> HookResult:
+def answered(pause: ApprovalPoint, *, approved: bool, who: str, comment: str = "") -> HookResult:
     """Build the record of the operator's decision."""
     said = f"{'approved' if approved else 'rejected'} by {who}"
     return HookResult(
@@ -143,7 +148,7 @@ def is_final(deployment: Deployment, cluster: ClusterObservation | None) -> bool
 
     Returns false if the votes are moving and the membership of ``cluster`` is unknown.
     """
-    if deployment.progress is not Progress.RUNNING:
+    if deployment.progress is not DeploymentStatus.RUNNING:
         return False
     if deployment.unstoppable or not deployment.irreversible:
         return deployment.unstoppable
@@ -156,7 +161,7 @@ def is_final(deployment: Deployment, cluster: ClusterObservation | None) -> bool
     return bool(voters) and not any(node.colour is Colour.BLUE for node in voters)
 
 
-def must_go_on(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+def is_unsafe_to_stop(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
     """Whether it is safer to let a running deployment finish than to stop it: it is final, or too
     few blue tasks are left to take the votes back."""
     return (
@@ -171,7 +176,7 @@ def _degraded_blue_has_failed(deployment: Deployment, cluster: ClusterObservatio
 
     A blue task that isn't ready doesn't count, because the old version may never start.
     """
-    if not deployment.allows_degraded or deployment.progress is not Progress.RUNNING:
+    if not deployment.allows_degraded or deployment.progress is not DeploymentStatus.RUNNING:
         return False
     if cluster is None or cluster.membership_unknown:
         return False
@@ -181,7 +186,7 @@ def _degraded_blue_has_failed(deployment: Deployment, cluster: ClusterObservatio
 
 
 def _blue_is_ending(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
-    if deployment.progress is not Progress.RUNNING or cluster is None:
+    if deployment.progress is not DeploymentStatus.RUNNING or cluster is None:
         return False
     blue = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)
     return deployment.stage(HANDOVER_STAGE) is StageStatus.DONE and blue < quorum(

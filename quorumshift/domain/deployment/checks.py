@@ -13,8 +13,8 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import (
     Deployment,
+    DeploymentStatus,
     HookResult,
-    Progress,
     at_step,
     given_at,
 )
@@ -118,7 +118,7 @@ def is_due(deployment: Deployment, checks: Iterable[HookResult]) -> bool:
     """Whether the team's checks have yet to run at green's current share of the traffic. They do
     not run at 100 percent, where no step is left to prevent. ``checks``: the results so far."""
     green = green_percent(deployment)
-    running = deployment.progress is Progress.RUNNING
+    running = deployment.progress is DeploymentStatus.RUNNING
     if not running or deployment.ignores_alarms or not 0 < green < 100:
         return False
     asked = [check for check in checks if check.name == BETWEEN_STEPS]

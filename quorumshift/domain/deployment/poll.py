@@ -13,28 +13,28 @@ from quorumshift.domain.cluster.degraded import suggest_override
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.analysis import METRICS, Analysis
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     HANDOVER_MINUTES,
     TRAFFIC,
     approval_of,
-    must_go_on,
+    is_unsafe_to_stop,
 )
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.checks import BETWEEN_STEPS, refused_by_own
-from quorumshift.domain.deployment.marks import CONTINUE, find_stop
+from quorumshift.domain.deployment.metadata import CONTINUE, find_stop
 from quorumshift.domain.deployment.progress import (
     Alarm,
     Deployment,
+    DeploymentStatus,
     EndedBy,
     HookResult,
-    Progress,
     StageStatus,
     TaskFailure,
 )
 from quorumshift.domain.deployment.traffic_shift import CHECK_RULES, UNSHIFTED
+from quorumshift.domain.serialization import stored_as
 
 REPLACED = "ReplacedByAnother"
 """The error of a deployment that another one has superseded."""
@@ -106,9 +106,9 @@ class DeploymentObservation:
     ``checks``: the results of the hooks so far.
     ``cluster``: the Raft cluster, ``None`` if it was not observed.
     ``verdict``: whether that cluster is healthy.
-    ``worries``: problems that persist.
-    ``meaning``: the assessment.
-    ``unseen``: why AWS was unreachable this time. If it is not empty, everything except ``at`` and
+    ``ongoing_problems``: problems that persist.
+    ``assessment``: the assessment.
+    ``aws_error``: why AWS was unreachable this time. If it is not empty, everything except ``at`` and
     ``waited`` is from the poll before.
     ``missed``: how many polls have failed so far (``domain/deployment/budgets.py``).
     ``early``: how many polls came before their time, because of an event.
@@ -125,9 +125,9 @@ class DeploymentObservation:
     checks: tuple[HookResult, ...] = ()
     cluster: ClusterObservation | None = None
     verdict: Verdict | None = None
-    worries: tuple[OngoingProblem, ...] = ()
-    meaning: DeploymentAssessment | None = None
-    unseen: str = ""
+    ongoing_problems: tuple[OngoingProblem, ...] = field(default=(), metadata=stored_as("worries"))
+    assessment: DeploymentAssessment | None = field(default=None, metadata=stored_as("meaning"))
+    aws_error: str = field(default="", metadata=stored_as("unseen"))
     missed: int = 0
     renewed: int = 0
     analysis: Analysis | None = None
@@ -157,12 +157,12 @@ def interpret(
     fresh: DeploymentObservation, previous: DeploymentObservation | None, policy: Policy
 ) -> DeploymentObservation:
     """Add to ``fresh`` the problems that persist since the previous poll, and the assessment."""
-    before = {problem.what: problem for problem in previous.worries} if previous else {}
+    before = {problem.what: problem for problem in previous.ongoing_problems} if previous else {}
     worries = tuple(
         before.get(what, OngoingProblem(what, fresh.waited, fresh.at)) for what in _worries(fresh)
     )
-    carried = replace(fresh, worries=worries)
-    return replace(carried, meaning=assess_deployment(carried, policy))
+    carried = replace(fresh, ongoing_problems=worries)
+    return replace(carried, assessment=assess_deployment(carried, policy))
 
 
 def assess_deployment(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment:
@@ -171,12 +171,12 @@ def assess_deployment(seen: DeploymentObservation, policy: Policy) -> Deployment
     If AWS did not respond, the decision is to wait: a stale observation decides nothing. Once blue
     is stopping, or cannot take its votes back, only the deadline stops the deployment.
     """
-    if seen.unseen:
+    if seen.aws_error:
         return _late(seen) or DeploymentAssessment(DeploymentDecision.WAIT)
-    if seen.deployment.progress is Progress.SUCCEEDED:
+    if seen.deployment.progress is DeploymentStatus.SUCCEEDED:
         return DeploymentAssessment(DeploymentDecision.SUCCEEDED)
-    if seen.deployment.progress is Progress.RUNNING:
-        final = must_go_on(seen.deployment, seen.cluster)
+    if seen.deployment.progress is DeploymentStatus.RUNNING:
+        final = is_unsafe_to_stop(seen.deployment, seen.cluster)
         found = _late(seen) if final else _danger(seen, policy)
         return found or DeploymentAssessment(DeploymentDecision.WAIT)
     if seen.deployment.ended_by is EndedBy.ALARM:
@@ -214,7 +214,7 @@ def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment
     desired = seen.cluster.desired if seen.cluster else 0
     if len(seen.failures) >= failure_limit(desired):
         return _tasks_do_not_start(seen)
-    worries = {problem.what: problem for problem in seen.worries}
+    worries = {problem.what: problem for problem in seen.ongoing_problems}
     for check in seen.checks:
         problem = worries.get(f"check {check.name}")
         # The engine knows nothing of what a poll found.
@@ -243,8 +243,8 @@ def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
     if seen.waited < seen.deadline:
         return None
     where = where_it_is(seen)
-    if seen.unseen:
-        where = f"last seen {where}, before AWS stopped responding: {seen.unseen}"
+    if seen.aws_error:
+        where = f"last seen {where}, before AWS stopped responding: {seen.aws_error}"
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "DeadlinePassed",
@@ -347,7 +347,7 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
             f"the deployment was preempted: {check.reason}",
             "Follow that execution with `quorumshift watch`.",
         )
-    if check.unmade:
+    if check.could_not_run:
         return DeploymentAssessment(
             DeploymentDecision.DANGER,
             "CheckNotMade",

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
-from quorumshift.domain.data import stored_as
+from quorumshift.domain.serialization import stored_as
 
 WAS_STOPPED = "the rollout was stopped"
 """The start of the reason if a handover was reversed because its deployment was stopped."""
@@ -24,7 +24,7 @@ REQUEST_DETAILS_KEY = "asked"
 """The key of the first hook's evidence with the deployment's mark: ECS may not show that again."""
 
 
-class Progress(StrEnum):
+class DeploymentStatus(StrEnum):
     """The status of a deployment."""
 
     RUNNING = "running"
@@ -105,7 +105,7 @@ class Deployment:
     """
 
     id: str
-    progress: Progress
+    progress: DeploymentStatus
     stages: tuple[DeploymentStage, ...] = ()
     traffic: Traffic | None = None
     ended_by: EndedBy = EndedBy.NOTHING
@@ -142,7 +142,7 @@ class HookResult:
     ``reason``: why, in words.
     ``evidence``: what was observed, for the log.
     ``consequence``: it failed only because the deployment had already been stopped.
-    ``unmade``: the checks could not run, for example because AWS did not respond.
+    ``could_not_run``: the checks could not run, for example because AWS did not respond.
     """
 
     name: str
@@ -150,7 +150,7 @@ class HookResult:
     reason: str
     evidence: dict[str, Any] = field(default_factory=dict)
     consequence: bool = False
-    unmade: bool = False
+    could_not_run: bool = field(default=False, metadata=stored_as("unmade"))
 
     @property
     def refused(self) -> bool:
@@ -254,13 +254,13 @@ def overtaken(deployment: Deployment, another: str) -> str:
     It may while it runs, and after a failure or a stop until the votes are back with blue. It may
     not after a success, or once ``another`` deployment (not its own rollback) is in progress.
     """
-    if deployment.progress is Progress.RUNNING:
+    if deployment.progress is DeploymentStatus.RUNNING:
         return ""
     if another:
         return (
             f"Deployment {another} is in progress and has taken over control of the voters and "
             "their locks."
         )
-    if deployment.progress is Progress.SUCCEEDED:
+    if deployment.progress is DeploymentStatus.SUCCEEDED:
         return f"Deployment {deployment.id} has already succeeded and can no longer be reversed."
     return ""

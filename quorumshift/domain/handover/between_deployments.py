@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import find_lost_quorum
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.locks import is_locked, lock_all_step, lock_step
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
@@ -22,7 +22,7 @@ from quorumshift.domain.text import comma_list
 
 
 def decide_without_deployment(
-    facts: Facts, found: Plan, problem_since: float | None
+    facts: ClusterAnalysis, found: Plan, problem_since: float | None
 ) -> tuple[PlanDecision, str] | None:
     """What to do and why, if there is nothing to move; ``None``: do what the plan ``found`` says.
 
@@ -53,7 +53,7 @@ def _deadline(seen: ClusterObservation, policy: Policy) -> float:
     return policy.settle_deadline_seconds
 
 
-def trouble_text(facts: Facts, found: Plan) -> str:
+def trouble_text(facts: ClusterAnalysis, found: Plan) -> str:
     """The problem that no step of the plan ``found`` solves; empty: there is none, or a deployment
     is in progress and takes care of the votes."""
     seen, verdict = facts.observation, facts.verdict
@@ -68,7 +68,7 @@ def trouble_text(facts: Facts, found: Plan) -> str:
     return found.sentence if found.decision is PlanDecision.BLOCKED else ""
 
 
-def with_votes_locked(facts: Facts, found: Plan) -> Plan:
+def with_votes_locked(facts: ClusterAnalysis, found: Plan) -> Plan:
     """Return the plan ``found``, with a lock first if a present or future voter has none.
 
     Between deployments every voter is locked, so that a scale-in or the rebalancing of zones can

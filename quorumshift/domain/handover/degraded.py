@@ -7,7 +7,7 @@ from dataclasses import replace
 from quorumshift.domain.cluster.degraded import can_meet_policy
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole, quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan_towards
 from quorumshift.domain.handover.steps import Goal, Step, StepKind
@@ -38,7 +38,7 @@ def find_unfit_tasks(seen: ClusterObservation, passed_over: frozenset[str]) -> f
     )
 
 
-def relax_for_rollback(facts: Facts, goal: Goal, policy: Policy) -> Policy:
+def relax_for_rollback(facts: ClusterAnalysis, goal: Goal, policy: Policy) -> Policy:
     """Lower the policy to what the blue ``goal`` provides, so that a rollback can finish.
 
     Nothing is lowered until the whole goal votes, because a task may still fail to join.
@@ -58,7 +58,7 @@ def relax_for_rollback(facts: Facts, goal: Goal, policy: Policy) -> Policy:
     )
 
 
-def plan_repair(facts: Facts) -> Step | None:
+def plan_repair(facts: ClusterAnalysis) -> Step | None:
     """Return the next step that replaces a stopped blue voter before the handover, if there is one.
 
     The handover may start at any moment, so the step never takes a vote or a lock from a running

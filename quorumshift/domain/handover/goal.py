@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import WAS_STOPPED
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.locks import (
     is_locked,
 )
@@ -47,7 +47,9 @@ class Course:
     committed: bool = False
     """Whether the handover to green is stuck, and there is no path back to blue."""
 
-    def goal(self, facts: Facts, memory: Memory, unfit: frozenset[str] = frozenset()) -> Goal:
+    def goal(
+        self, facts: ClusterAnalysis, memory: Memory, unfit: frozenset[str] = frozenset()
+    ) -> Goal:
         """Return the nodes that should vote. ``unfit``: further addresses to leave out."""
         seen, policy = facts.observation, facts.policy
         without = excluded_nodes(seen, memory, self.colour) | unfit

@@ -37,10 +37,10 @@ from quorumshift.domain.handover.between_deployments import (
     votes_belong_to,
     with_votes_locked,
 )
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, derive_facts
 from quorumshift.domain.handover.degraded import find_unfit_tasks, relax_for_rollback
-from quorumshift.domain.handover.facts import Facts, derive_facts
 from quorumshift.domain.handover.goal import Course, current_course, goal_for
-from quorumshift.domain.handover.locks import is_pinned
+from quorumshift.domain.handover.locks import has_external_protection
 from quorumshift.domain.handover.memory import (
     Iteration,
     IterationDecision,
@@ -76,7 +76,7 @@ class _Context:
     """Everything that one iteration knows before it chooses a goal; see :func:`next_iteration`."""
 
     state: ClusterState
-    facts: Facts
+    facts: ClusterAnalysis
     memory: Memory
     last: Iteration | None
     between_deployments: bool
@@ -171,7 +171,11 @@ def _superseded(state: ClusterState, asked: Colour, last: Iteration | None) -> I
 
 
 def _remember(
-    facts: Facts, last: Iteration | None, result: StepResult | None, *, between_deployments: bool
+    facts: ClusterAnalysis,
+    last: Iteration | None,
+    result: StepResult | None,
+    *,
+    between_deployments: bool,
 ) -> Memory:
     """Add the facts, and the result of the last step, to the memory."""
     step = last.plan.step if last and last.decision is IterationDecision.STEP and result else None
@@ -232,7 +236,9 @@ def _roll_back(now: _Context, stuck: _Route) -> _Route:
 def _awaits_slots(seen: ClusterObservation, plan: Plan, began: float) -> bool:
     """Whether the plan waits for foreign task protections that expire soon. That does not
     count as stuck: blue could not stop before they expire anyway."""
-    theirs = [n for n in seen.nodes if n.colour is Colour.BLUE and is_pinned(n, seen.at)]
+    theirs = [
+        n for n in seen.nodes if n.colour is Colour.BLUE and has_external_protection(n, seen.at)
+    ]
     soon = all((node.foreign_until or 0) <= began + PROTECTION_SECONDS for node in theirs)
     no_path = plan.decision is PlanDecision.WAIT and len(plan.path) == 1
     return bool(theirs) and soon and no_path and not plan.path[0].unhealthy

@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from quorumshift.domain.data import read_fields
+from quorumshift.domain.serialization import read_fields
 
 TAG = "quorumshift:lock"
 """The name of the tags that hold the records (see ``tags``)."""

@@ -45,12 +45,12 @@ def locked(observation: ClusterObservation) -> tuple[Node, ...]:
     return tuple(node for node in observation.nodes if is_locked(node, observation.at))
 
 
-def is_ours(node: Node, at: float) -> bool:
+def has_our_lock(node: Node, at: float) -> bool:
     """Whether the node's task has a lock of ours."""
     return is_locked(node, at) and node.locked_until != node.foreign_until
 
 
-def is_pinned(node: Node, at: float) -> bool:
+def has_external_protection(node: Node, at: float) -> bool:
     """Whether somebody else protects the node's task, so that it stays protected after our
     release."""
     foreign = node.foreign_until
@@ -59,7 +59,7 @@ def is_pinned(node: Node, at: float) -> bool:
 
 def our_locks(observation: ClusterObservation) -> tuple[Node, ...]:
     """The nodes with a lock of ours."""
-    return tuple(node for node in observation.nodes if is_ours(node, observation.at))
+    return tuple(node for node in observation.nodes if has_our_lock(node, observation.at))
 
 
 def locked_votes(observation: ClusterObservation) -> tuple[Node, ...]:
@@ -71,7 +71,9 @@ def locked_votes(observation: ClusterObservation) -> tuple[Node, ...]:
 
 def protected_by_others(observation: ClusterObservation) -> str:
     """Which tasks somebody else protects, as the end of a sentence; empty: none."""
-    theirs = [node.address for node in observation.nodes if is_pinned(node, observation.at)]
+    theirs = [
+        node.address for node in observation.nodes if has_external_protection(node, observation.at)
+    ]
     return (
         f", and scale-in protection on {comma_list(theirs)} was set outside quorumshift"
         if theirs
@@ -236,7 +238,7 @@ def _locks_in_the_way(
     others = [
         node
         for node in our_locks(observation)
-        if node not in useful and not is_pinned(node, observation.at)
+        if node not in useful and not has_external_protection(node, observation.at)
     ]
     no_voters = [node for node in others if node.role is not RaftRole.VOTER]
     unreachable = [n for n in others if n.role is RaftRole.VOTER and n.colour is not Colour.GREEN]

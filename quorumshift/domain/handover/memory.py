@@ -16,10 +16,10 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import stored_as
-from quorumshift.domain.handover.facts import Facts, why_unfit
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, why_unfit
 from quorumshift.domain.handover.locks import RENEW_BELOW, locked, our_locks
 from quorumshift.domain.handover.steps import Plan, RefusedSteps, Step, StepKind
+from quorumshift.domain.serialization import stored_as
 
 _LONGEST_WHY = 300
 """The most characters of a refusal's reason: it is part of the state of every later iteration."""
@@ -130,7 +130,7 @@ class Memory:
 
 
 def updated_memory(
-    facts: Facts,
+    facts: ClusterAnalysis,
     last: Memory | None,
     step: Step | None,
     answer: str,
@@ -190,7 +190,7 @@ def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> 
     return frozenset(gone | slow if others else gone)
 
 
-def is_done(step: Step, facts: Facts) -> bool | None:
+def is_done(step: Step, facts: ClusterAnalysis) -> bool | None:
     """Whether the observation shows that the step is done; ``None``: it is inconclusive."""
     seen = facts.observation
     if step.kind is StepKind.RELEASE:
@@ -222,7 +222,7 @@ def _are_locked(tasks: tuple[str, ...], seen: ClusterObservation, policy: Policy
 
 
 def _with_result(
-    refusals: tuple[Refusal, ...], step: Step, answer: str, facts: Facts, before: Memory
+    refusals: tuple[Refusal, ...], step: Step, answer: str, facts: ClusterAnalysis, before: Memory
 ) -> tuple[Refusal, ...]:
     """The refusals, with this step among them if it is not done, and without it if it is."""
     same = [r for r in refusals if (r.kind, r.address) == (step.kind, step.address)]
@@ -242,7 +242,9 @@ def _with_result(
     return (*others, refusal)
 
 
-def _unhealthy(facts: Facts, before: Memory, *, gone_tasks: bool) -> list[UnhealthyMember]:
+def _unhealthy(
+    facts: ClusterAnalysis, before: Memory, *, gone_tasks: bool
+) -> list[UnhealthyMember]:
     """The unhealthy members. ``gone_tasks``: also voters without a task, unless AWS
     is known to be stopping it."""
     since = {(one.address, one.votes): one.since for one in before.unhealthy}
@@ -299,7 +301,7 @@ def _answers(node: Node) -> bool:
     return node.report is not None or node.connections is not None
 
 
-def _configuration(facts: Facts) -> tuple[str, ...]:
+def _configuration(facts: ClusterAnalysis) -> tuple[str, ...]:
     """The voters, learners, leader and locks, as strings that are only compared."""
     seen, leader = facts.observation, facts.health.leader
     words = [f"{n.role.value} {n.address}" for n in seen.nodes if n.role is not RaftRole.NON_MEMBER]

@@ -14,12 +14,12 @@ from quorumshift.domain.cluster.health import (
 )
 from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import awaits_tasks
 from quorumshift.domain.handover.locks import protected_by_others
 from quorumshift.domain.handover.path import (
+    PlannerInput,
     Rows,
-    Situation,
     awaits_election,
     find_path,
     is_forward,
@@ -33,7 +33,7 @@ Obstacle = tuple[str, str]
 """Why the handover cannot continue, and what the operator can do."""
 
 
-def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
+def goal_obstacle(facts: ClusterAnalysis, goal: Goal, policy: Policy) -> Obstacle | None:
     """What makes the goal impossible or unsafe, whatever the path; ``None``: nothing does."""
     observation, capabilities = facts.observation, facts.capabilities
     lost = sorted(
@@ -91,7 +91,7 @@ def _too_few_voters(size: int, policy: Policy) -> Obstacle | None:
     return None
 
 
-def _lock_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]]:
+def _lock_variants(situation: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
     """What the locks should protect along the path, the best first.
 
     In a handover to green a quorum must be locked, unless the policy allows less. In a reverse
@@ -111,11 +111,11 @@ def _lock_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]
             yield replace(situation, unlocked_green=True), cover
 
 
-def _has_path(situation: Situation) -> bool:
+def _has_path(situation: PlannerInput) -> bool:
     return any(find_path(*variant) is not None for variant in _lock_variants(situation))
 
 
-def search_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]]:
+def search_variants(situation: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
     """Yield the variants in which to search for a path, the best first.
 
     Some Rafts admit nobody while a voter is disconnected. A reverse handover tries all the same if
@@ -132,7 +132,7 @@ def search_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover
             yield replace(variant, assume_admission=True), cover
 
 
-def plan_without_path(situation: Situation) -> Plan:
+def plan_without_path(situation: PlannerInput) -> Plan:
     """Return the plan if there is no path: wait for something, or give up.
 
     The votes stay locked meanwhile. Only a blocked handover to green gives up at once: it is better
@@ -154,7 +154,7 @@ def plan_without_path(situation: Situation) -> Plan:
     return Plan(decision, None, *_blocked(situation), path=(here,), needs_green=needs_green)
 
 
-def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
+def plan_beside_goal(situation: PlannerInput, path: Rows) -> Plan:
     """What to do at the end of a reverse handover on which other voters stay besides the goal."""
     lock = None
     if not situation.no_locks:
@@ -188,7 +188,7 @@ def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
     return Plan(PlanDecision.BLOCKED, None, reason, advice, path, needs_green)
 
 
-def _what_may_come(situation: Situation) -> str:
+def _what_may_come(situation: PlannerInput) -> str:
     """What could open a path without our help; empty: nothing."""
     if awaits_election(situation):
         leader = situation.facts.leader.address
@@ -203,7 +203,7 @@ def _what_may_come(situation: Situation) -> str:
     return ""
 
 
-def _blocked(situation: Situation) -> Obstacle:
+def _blocked(situation: PlannerInput) -> Obstacle:
     """Find what blocks a path, by searching again without each constraint."""
     learners = situation.capabilities.learners_at_a_time or 1
     able = replace(
@@ -233,7 +233,7 @@ def _blocked(situation: Situation) -> Obstacle:
     )
 
 
-def _what_the_raft_lacks(situation: Situation) -> Obstacle:
+def _what_the_raft_lacks(situation: PlannerInput) -> Obstacle:
     """Why there is no path, though a Raft with all calls would have one."""
     capabilities, policy = situation.capabilities, situation.policy
     if not capabilities.removal:
@@ -264,19 +264,19 @@ def _what_the_raft_lacks(situation: Situation) -> Obstacle:
     )
 
 
-def _missing_calls(situation: Situation) -> str:
+def _missing_calls(situation: PlannerInput) -> str:
     limited = limited_nodes(situation.observation)
     lack = "lacks" if len(limited) == 1 else "lack"
     return f"{and_list(limited)} {lack} {and_list(situation.capabilities.limited_contract.lacks)}"
 
 
-def _only_capabilities_lack(situation: Situation) -> bool:
+def _only_capabilities_lack(situation: PlannerInput) -> bool:
     """Whether there is no path only because some nodes have limited capabilities."""
     capable = find_path(replace(situation, assume_fully_capable=True), LockCover.NONE)
     return capable is not None and find_path(situation, LockCover.NONE) is None
 
 
-def missing_tasks_text(situation: Situation) -> str:
+def missing_tasks_text(situation: PlannerInput) -> str:
     """Which tasks are still missing, and why."""
     have, want = len(situation.goal.voters), situation.observation.desired_voters
     colour = Colour.GREEN if is_forward(situation) else Colour.BLUE
@@ -300,7 +300,7 @@ def missing_tasks_text(situation: Situation) -> str:
     )
 
 
-def voter_complaints(situation: Situation) -> str:
+def voter_complaints(situation: PlannerInput) -> str:
     """What is wrong with the unhealthy voters, in brackets; empty: nothing."""
     complaints = situation.facts.health.complaints
     texts = "; ".join(f"{address} {text}" for address, text in complaints.items())

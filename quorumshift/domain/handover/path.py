@@ -16,9 +16,9 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import last_removal_impossible
-from quorumshift.domain.handover.locks import is_pinned, lock_step, quorum_lock_step
+from quorumshift.domain.handover.locks import has_external_protection, lock_step, quorum_lock_step
 from quorumshift.domain.handover.search.problem import Counts, Move, NodeGroup, Operation, Problem
 from quorumshift.domain.handover.search.space import search
 from quorumshift.domain.handover.steps import Goal, LockCover, PathRow, RefusedSteps, Step, StepKind
@@ -61,11 +61,11 @@ _CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
 
 
 @dataclass(frozen=True)
-class Situation:
+class PlannerInput:
     """Everything that a path depends on. The assumptions let ``obstacles`` ask, for example,
     whether there would be a path if the unhealthy voters recovered."""
 
-    facts: Facts
+    facts: ClusterAnalysis
     goal: Goal
     capabilities: Capabilities
     """The capabilities in the facts, or assumed ones."""
@@ -96,13 +96,13 @@ class Situation:
 
     @property
     def fully_capable(self) -> frozenset[str]:
-        """See ``Facts.fully_capable``; with ``assume_fully_capable``, every node."""
+        """See ``ClusterAnalysis.fully_capable``; with ``assume_fully_capable``, every node."""
         facts = self.facts
         return frozenset(facts.nodes) if self.assume_fully_capable else facts.fully_capable
 
     @property
     def healthy(self) -> frozenset[str]:
-        """See ``Facts.healthy``; with ``assume_recovery``, every node that has a task."""
+        """See ``ClusterAnalysis.healthy``; with ``assume_recovery``, every node that has a task."""
         return self.facts.running if self.assume_recovery else self.facts.healthy
 
     @cached_property
@@ -176,7 +176,7 @@ class Situation:
             node.address == self.facts.leader.address,
             node.address in self.fully_capable,
             self._refused_for(node),
-            is_pinned(node, self.observation.at),
+            has_external_protection(node, self.observation.at),
         )
 
     def _refused_for(self, node: Node) -> tuple[StepKind, ...]:
@@ -187,17 +187,17 @@ class Situation:
         return tuple(sorted(kinds - {StepKind.LOCK, StepKind.RELEASE}))
 
 
-def is_forward(situation: Situation) -> bool:
+def is_forward(situation: PlannerInput) -> bool:
     """Whether green should vote. Else it is a reverse handover, or a change within blue."""
     return any(situation.facts.nodes[at].colour is Colour.GREEN for at in situation.goal.voters)
 
 
-def awaits_election(situation: Situation) -> bool:
+def awaits_election(situation: PlannerInput) -> bool:
     """Whether the leader's task is stopping, and leadership cannot be moved before."""
     return situation.facts.leader.task is None and not situation.capabilities.leadership_transfer
 
 
-def missing_voters(situation: Situation) -> int:
+def missing_voters(situation: PlannerInput) -> int:
     """How many voters the goal is short of what the policy requires, because ECS has not started
     all of its tasks yet."""
     policy = situation.policy
@@ -205,7 +205,7 @@ def missing_voters(situation: Situation) -> int:
     return max(0, min(situation.observation.desired_voters, required) - len(situation.goal.voters))
 
 
-def extra_voter_choices(situation: Situation) -> list[frozenset[str]]:
+def extra_voter_choices(situation: PlannerInput) -> list[frozenset[str]]:
     """Which voters could keep their vote besides the goal, in a reverse handover; the best choice
     first.
 
@@ -222,7 +222,7 @@ def extra_voter_choices(situation: Situation) -> list[frozenset[str]]:
     return [frozenset({address}) for address in others if address in situation.fully_capable]
 
 
-def healthy_others(situation: Situation) -> list[str]:
+def healthy_others(situation: PlannerInput) -> list[str]:
     """The healthy voters outside the goal, the best to keep first: those that can remove members,
     then the leader, then those whose tasks are locked."""
     leader = situation.facts.leader.address
@@ -234,13 +234,13 @@ def healthy_others(situation: Situation) -> list[str]:
     return [address for *_, address in sorted(order)]
 
 
-def find_path(situation: Situation, cover: LockCover = LockCover.QUORUM) -> Rows | None:
+def find_path(situation: PlannerInput, cover: LockCover = LockCover.QUORUM) -> Rows | None:
     """The best path; its first row is the present. ``None``: there is no path."""
     operations = search(situation.problem(cover), situation.start())
     return None if operations is None else _PathWriter(situation, cover).write(operations)
 
 
-def present_row(situation: Situation) -> PathRow:
+def present_row(situation: PlannerInput) -> PathRow:
     """The path's first row: the cluster's current state."""
     return _PathWriter(situation).row(None)
 
@@ -248,7 +248,7 @@ def present_row(situation: Situation) -> PathRow:
 class _PathWriter:
     """Follows the operations, chooses the node for each, and writes a row after each step."""
 
-    def __init__(self, situation: Situation, cover: LockCover = LockCover.QUORUM) -> None:
+    def __init__(self, situation: PlannerInput, cover: LockCover = LockCover.QUORUM) -> None:
         self.situation = situation
         self.cover = cover
         nodes = situation.observation.nodes

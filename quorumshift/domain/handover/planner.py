@@ -22,7 +22,7 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.facts import Facts, derive_facts, why_unfit
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, derive_facts, why_unfit
 from quorumshift.domain.handover.goal import (
     awaits_tasks,
     goal_for,
@@ -42,8 +42,8 @@ from quorumshift.domain.handover.obstacles import (
     voter_complaints,
 )
 from quorumshift.domain.handover.path import (
+    PlannerInput,
     Rows,
-    Situation,
     awaits_election,
     extra_voter_choices,
     find_path,
@@ -76,7 +76,7 @@ def plan(
 
 
 def plan_towards(
-    facts: Facts, goal: Goal, policy: Policy, refused: RefusedSteps = frozenset()
+    facts: ClusterAnalysis, goal: Goal, policy: Policy, refused: RefusedSteps = frozenset()
 ) -> Plan:
     """Return the next step towards ``goal``, or what to wait for. No observation makes it raise.
 
@@ -100,7 +100,7 @@ def plan_towards(
     if not facts.known:
         reason = " ".join(facts.problems) or facts.health.why_leaderless
         return Plan(PlanDecision.WAIT, None, reason, "", (), needs_green)
-    situation = Situation(facts, goal, facts.capabilities, policy, refused=refused)
+    situation = PlannerInput(facts, goal, facts.capabilities, policy, refused=refused)
     here = present_row(situation)
     if here.tolerance < 0:
         # A rollback would stop a green successor, and the only voter with it.
@@ -115,7 +115,7 @@ def plan_towards(
     return _plan_path(situation)
 
 
-def fallback_goal(facts: Facts, goal: Goal, *, stuck: bool = True) -> Goal:
+def fallback_goal(facts: ClusterAnalysis, goal: Goal, *, stuck: bool = True) -> Goal:
     """Return the goal to follow after something went wrong on the way to ``goal``: the same, or
     blue.
 
@@ -127,7 +127,7 @@ def fallback_goal(facts: Facts, goal: Goal, *, stuck: bool = True) -> Goal:
     """
     if not facts.known:
         return goal
-    situation = Situation(facts, goal, facts.capabilities, facts.policy)
+    situation = PlannerInput(facts, goal, facts.capabilities, facts.policy)
     if goal.voters and not is_forward(situation):
         return goal
     blue = goal_for(facts.observation, Colour.BLUE)
@@ -147,7 +147,7 @@ def fallback_goal(facts: Facts, goal: Goal, *, stuck: bool = True) -> Goal:
     return goal if back is PlanDecision.BLOCKED else blue
 
 
-def _plan_path(situation: Situation) -> Plan:
+def _plan_path(situation: PlannerInput) -> Plan:
     """The plan for the best path, without the refused steps if there is one."""
     found = _search(situation)
     if found is None and situation.refused:
@@ -156,7 +156,7 @@ def _plan_path(situation: Situation) -> Plan:
     return found or plan_without_path(situation)
 
 
-def _search(situation: Situation) -> Plan | None:
+def _search(situation: PlannerInput) -> Plan | None:
     """The plan for the best path to the goal, or to the goal with some voters besides it."""
     choices = extra_voter_choices(situation)
     if not (choices and missing_voters(situation)):
@@ -174,7 +174,7 @@ def _search(situation: Situation) -> Plan | None:
     return None
 
 
-def _first_step(situation: Situation, path: Rows, cover: LockCover) -> Plan:
+def _first_step(situation: PlannerInput, path: Rows, cover: LockCover) -> Plan:
     """The first step of the path, unless it has to wait for something."""
     here = path[0]
     step = path[1].step if len(path) > 1 else None
@@ -203,7 +203,7 @@ def _first_step(situation: Situation, path: Rows, cover: LockCover) -> Plan:
     )
 
 
-def _plan_at_goal(situation: Situation, path: Rows) -> Plan:
+def _plan_at_goal(situation: PlannerInput, path: Rows) -> Plan:
     """The plan when the goal votes: done, unless something is still missing."""
     here = path[0]
     needs_green = not here.quorum_without_green
@@ -228,7 +228,7 @@ def _plan_at_goal(situation: Situation, path: Rows) -> Plan:
     return Plan(PlanDecision.DONE, None, reason, "", path, needs_green)
 
 
-def _missing_at_goal(situation: Situation, here: PathRow) -> str:
+def _missing_at_goal(situation: PlannerInput, here: PathRow) -> str:
     """What to wait for though the goal votes; empty: nothing."""
     if here.tolerance < situation.policy.tolerance:
         complaints = voter_complaints(situation)
@@ -242,11 +242,11 @@ def _missing_at_goal(situation: Situation, here: PathRow) -> str:
     return ""
 
 
-def _leaves(node: Node, situation: Situation) -> bool:
+def _leaves(node: Node, situation: PlannerInput) -> bool:
     return node.role is RaftRole.NON_MEMBER and node.address not in situation.wanted
 
 
-def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
+def _what_to_wait_for(situation: PlannerInput, here: PathRow, step: Step) -> str:
     """What must happen before the step; empty: nothing."""
     node = situation.facts.nodes[step.address]
     if step.kind is StepKind.RELEASE or _only_cleans_up(here, step, node):
@@ -278,7 +278,7 @@ def _only_cleans_up(here: PathRow, step: Step, node: Node) -> bool:
     )
 
 
-def _must_bake(situation: Situation, path: Rows) -> bool:
+def _must_bake(situation: PlannerInput, path: Rows) -> bool:
     """Whether the policy requires a pause, and the quorum needs green from the next step on."""
     return (
         situation.policy.bake_before_majority
@@ -296,7 +296,7 @@ def _is_unready(node: Node) -> bool:
     return node.role is RaftRole.NON_MEMBER and not node.ready
 
 
-def urgent_step(facts: Facts, successors: Iterable[Node]) -> Step | None:
+def urgent_step(facts: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
     """Return the step that saves the quorum while AWS stops voters that still answer; ``None``: it
     is not in danger, or it is too late. ``successors``: tasks that may get a vote if no voter
     stays. Needs a leader."""
@@ -327,7 +327,7 @@ def urgent_step(facts: Facts, successors: Iterable[Node]) -> Step | None:
     return _step(StepKind.REMOVE, others[0], text)
 
 
-def _first_successor(facts: Facts, successors: Iterable[Node]) -> Step | None:
+def _first_successor(facts: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
     """Give one task a vote, so that the data has a place. It is locked afterwards: the stopping
     tasks may still take all of ECS's slots."""
     why = "All current voters are about to stop, so this node is taking over."

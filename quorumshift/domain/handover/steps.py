@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.data import stored_as
+from quorumshift.domain.serialization import stored_as
 
 DEPARTURE_SECONDS = 30
 """How long a leader needs to leave the cluster once AWS begins to stop its task: the event arrives,

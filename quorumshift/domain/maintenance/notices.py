@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from quorumshift.domain.data import table
+from quorumshift.domain.serialization import get_mapping
 
 HEALTH, RETIREMENT = "aws.health", "AWS_ECS_TASK_PATCHING_RETIREMENT"
 """The source of the event, and its ``eventTypeCode``."""
@@ -55,7 +55,7 @@ class Home:
 def read_retirement(event: Mapping[str, Any], home: Home, now: float) -> Retirement | None:
     """Return what an event says about these services; ``None``: nothing. Two regions also get the
     events of the others, and an organization's account those of its members."""
-    detail = table(event, "detail")
+    detail = get_mapping(event, "detail")
     if event.get("source") != HEALTH or detail.get("eventTypeCode") != RETIREMENT:
         return None
     where = detail.get("eventRegion", home.region), detail.get("affectedAccount", home.account)

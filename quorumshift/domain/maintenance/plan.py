@@ -20,14 +20,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from quorumshift.domain.cluster.naming import named
+from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.maintenance.notices import Retirement, retirements_of
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.domain.request.request import LONGEST_DESCRIPTION, MAINTENANCE
-from quorumshift.domain.rules import Due, Gate, Rule
+from quorumshift.domain.rules import Gate, ReplacementReason, Rule
 from quorumshift.domain.text import and_list
 
 DUE = "due"
@@ -68,14 +68,14 @@ class DueVoter:
     """The ARN of its task."""
     service: str
     """The ECS service of its task."""
-    due: Due
+    due: ReplacementReason
     """Why: ``retiring``, ``draining`` or ``wrong-zone``."""
     deadline: float | None
     """From when AWS stops it, in epoch seconds; ``None``: at any time, or never."""
 
     def is_urgent(self, now: float) -> bool:
         """Whether its deadline allows no more waiting."""
-        if self.due is Due.WRONG_ZONE:
+        if self.due is ReplacementReason.WRONG_ZONE:
             return False
         return self.deadline is None or self.deadline - now <= URGENT_SECONDS
 
@@ -121,7 +121,7 @@ class DuePlan:
 
     def description(self, names: Mapping[str, str]) -> dict[str, str]:
         """Return the keys of a request that say why it is made. ``names``: address → node."""
-        why = named(due_text(self.first), names)
+        why = replace_addresses_with_names(due_text(self.first), names)
         return {"description": why[:LONGEST_DESCRIPTION], "initiator": MAINTENANCE}
 
     def cause_to_report(self) -> str:
@@ -165,7 +165,7 @@ class DuePlan:
 
 
 def plan_due(
-    facts: Facts,
+    facts: ClusterAnalysis,
     placements: Sequence[Placement],
     notices: Sequence[Retirement],
     circumstances: Circumstances,
@@ -184,7 +184,7 @@ def plan_due(
 
 
 def _due_voters(
-    facts: Facts, placements: Iterable[Placement], notices: Sequence[Retirement]
+    facts: ClusterAnalysis, placements: Iterable[Placement], notices: Sequence[Retirement]
 ) -> Iterator[DueVoter]:
     """ECS replaces the other tasks by itself, and the quorum does not need them."""
     voters = {node.task: node.address for node in facts.observation.voters}
@@ -192,25 +192,29 @@ def _due_voters(
         if one.task not in voters:
             continue
         if one.draining:
-            yield DueVoter(voters[one.task], one.task, one.service, Due.DRAINING, None)
+            yield DueVoter(
+                voters[one.task], one.task, one.service, ReplacementReason.DRAINING, None
+            )
         elif its := retirements_of(notices, task_id(one.task), one.service, one.created):
             deadline = min(its, key=lambda notice: notice.deadline or 0).deadline
-            yield DueVoter(voters[one.task], one.task, one.service, Due.RETIRING, deadline)
+            yield DueVoter(
+                voters[one.task], one.task, one.service, ReplacementReason.RETIRING, deadline
+            )
 
 
-def _in_wrong_zone(facts: Facts, placements: Iterable[Placement]) -> list[DueVoter]:
+def _in_wrong_zone(facts: ClusterAnalysis, placements: Iterable[Placement]) -> list[DueVoter]:
     """The voters of a zone whose loss would cost the quorum. A deployment spreads the new tasks."""
     voters, blocked = facts.observation.voters, {p.task: p for p in placements if p.unbalanced}
     zones = Counter(node.zone for node in voters if node.zone)
     return [
-        DueVoter(node.address, one.task, one.service, Due.WRONG_ZONE, None)
+        DueVoter(node.address, one.task, one.service, ReplacementReason.WRONG_ZONE, None)
         for node in voters
         if (one := blocked.get(str(node.task)))
         if len(voters) - zones[node.zone] < quorum(len(voters))
     ]
 
 
-def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate | None:
+def _gate(facts: ClusterAnalysis, nodes: Sequence[DueVoter], given: Circumstances) -> Gate | None:
     seen, urgent = facts.observation, any(one.is_urgent(facts.observation.at) for one in nodes)
     if not given.enabled:
         why = (
@@ -236,7 +240,9 @@ def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate
             "deadline is near."
         )
         return Gate(Rule.BACKOFF, f"{why} Run `quorumshift status` for next steps.")
-    if nodes[0].due is Due.WRONG_ZONE and (gate := _gate_without_deadline(seen.at, given)):
+    if nodes[0].due is ReplacementReason.WRONG_ZONE and (
+        gate := _gate_without_deadline(seen.at, given)
+    ):
         return gate
     if not urgent and (given.needs_approval or given.frozen):
         latest = _moment(min(one.deadline or 0 for one in nodes) - URGENT_SECONDS)
@@ -256,7 +262,7 @@ def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate
 
 
 def _spacing(
-    facts: Facts, nodes: Sequence[DueVoter], placements: Sequence[Placement]
+    facts: ClusterAnalysis, nodes: Sequence[DueVoter], placements: Sequence[Placement]
 ) -> Gate | None:
     """Leave time between the restarts of two services, so that a latent fault hits only one node.
 
@@ -289,20 +295,24 @@ def _gate_without_deadline(now: float, given: Circumstances) -> Gate | None:
 
 def due_text(nodes: Iterable[DueVoter]) -> str:
     """Say which nodes are due, why, and by when."""
-    groups: dict[tuple[Due, float | None], list[str]] = {}
+    groups: dict[tuple[ReplacementReason, float | None], list[str]] = {}
     for one in nodes:
         groups.setdefault((one.due, one.deadline), []).append(one.address)
     return " ".join(_sentence(*key, sorted(addresses)) for key, addresses in groups.items())
 
 
-def _sentence(due: Due, deadline: float | None, addresses: list[str]) -> str:
-    if due is Due.WRONG_ZONE:
+def _sentence(due: ReplacementReason, deadline: float | None, addresses: list[str]) -> str:
+    if due is ReplacementReason.WRONG_ZONE:
         return (
             f"{and_list(addresses)} are in the same Availability Zone, and ECS cannot rebalance "
             "locked tasks."
         )
     when = "at any time" if deadline is None else f"as early as {_moment(deadline)}"
-    why = "is retiring" if due is Due.RETIRING else "is draining the instance that hosts"
+    why = (
+        "is retiring"
+        if due is ReplacementReason.RETIRING
+        else "is draining the instance that hosts"
+    )
     return f"AWS {why} {and_list(addresses)}, and may stop {_them(addresses)} {when}."
 
 

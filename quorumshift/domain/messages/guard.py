@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.cluster.naming import named
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.naming import replace_addresses_with_names
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.messages.headlines import Event
-from quorumshift.domain.observing import NOT_GUARDED
+from quorumshift.domain.observe_only_text import NOT_GUARDED
 from quorumshift.domain.text import nodes_are
 
 WAITS = "a-deployment-is-waiting"
@@ -67,18 +67,18 @@ class GuardSender:
         spare = evidence.get("tolerance")
         if not evidence:
             return self
-        if evidence.get("membership") == Membership.DECLARED:
+        if evidence.get("membership") == MemberListSource.DECLARED:
             return replace(self, serves=health or f"{nodes_are(healthy)} ready.")
         if evidence.get("leader") and isinstance(spare, int) and spare >= 0:
             counted = f"{healthy} of {voters} voters healthy ({healthy - spare} required)."
             return replace(self, serves=f"The cluster is available. {health or counted}")
-        if evidence.get("membership") == Membership.CONFIRMED and not evidence.get("leader"):
+        if evidence.get("membership") == MemberListSource.CONFIRMED and not evidence.get("leader"):
             return replace(self, serves="The cluster has a quorum, but its health is unknown.")
         return replace(self, serves="The cluster may be DOWN: no leader is confirmed by a quorum.")
 
     def addresses(self, text: str) -> str:
         """Say where the nodes are that a text names. Their peers' logs know only that."""
-        words = {*re.findall(r"[\w-]+", named(text, self.names))}
+        words = {*re.findall(r"[\w-]+", replace_addresses_with_names(text, self.names))}
         meant = sorted((name, at) for at, name in self.names.items() if name in words)
         return ", ".join(f"{name} at {at}" for name, at in meant if not at.startswith("arn:"))
 
@@ -97,12 +97,16 @@ class GuardSender:
     def opening(self, text: str, command: str) -> list[list[str]]:
         """Return the paragraphs of a text. The first has three lines: what happened, whether the
         cluster serves, and what to do. ``command``: what to type if the text does not say."""
-        first, *others = self.addressing(named(text, self.names)).split("\n\n")
+        first, *others = self.addressing(replace_addresses_with_names(text, self.names)).split(
+            "\n\n"
+        )
         happened, _, advice = first.partition(" Next: ")
         typed = f"`{self.pasteable(command)}`"
         if "`quorumshift " not in advice:
             advice = f"{advice} Run {typed} for details." if advice else f"{typed}."
-        sentences = re.split(r"(?<=\.) ", named(self.serves or _NOT_KNOWN, self.names))
+        sentences = re.split(
+            r"(?<=\.) ", replace_addresses_with_names(self.serves or _NOT_KNOWN, self.names)
+        )
         serves = " ".join(one for one in sentences if one not in happened)
         if self.only_observes:
             serves = f"{serves} {NOT_GUARDED}".lstrip()

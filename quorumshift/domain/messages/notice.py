@@ -12,7 +12,12 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS as LONGEST_REPLACEMENT
 from quorumshift.domain.cluster.state import LostQuorum, log_end
-from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
+from quorumshift.domain.deployment.approval import (
+    HANDOVER,
+    HANDOVER_MINUTES,
+    TRAFFIC,
+    ApprovalPoint,
+)
 from quorumshift.domain.execution_state import (
     DeploymentRef,
     DeployState,
@@ -30,7 +35,7 @@ from quorumshift.domain.messages.rollback import (
     without_repeated_digest,
 )
 from quorumshift.domain.recovery.rollback import STUCK_ROLLBACK_ADVICE
-from quorumshift.domain.text import one_line, page, pass_or_fail
+from quorumshift.domain.text import escape_control_characters, one_line, pass_or_fail
 
 _LONGEST_SUBJECT = 99
 """Amazon SNS accepts "UTF-8 text with no line breaks or control characters, and less than 100
@@ -99,7 +104,10 @@ def compose(
     parts += [_evidence(state), ["Commands:", *listed], links]
     message = "\n\n".join("\n".join(lines) for lines in parts if lines)
     return Notification(
-        subject_line(subject), page(message) + "\n", headline.event, headline.resolved
+        subject_line(subject),
+        escape_control_characters(message) + "\n",
+        headline.event,
+        headline.resolved,
     )
 
 
@@ -154,7 +162,9 @@ def handover_approval_wanted(
     return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text, link)
 
 
-def answers_to(deployment: str, pause: Pause, approved: str, rejected: str) -> tuple[Command, ...]:
+def answers_to(
+    deployment: str, pause: ApprovalPoint, approved: str, rejected: str
+) -> tuple[Command, ...]:
     """The commands that answer a request for an approval, with what each leads to. They name the
     pause, so a late answer misses the next one."""
     at = f"--at {pause.name}"
@@ -168,7 +178,7 @@ def answers_to(deployment: str, pause: Pause, approved: str, rejected: str) -> t
 
 
 def _asks(
-    service: Sender, deployment: str, pause: Pause, title: str, text: str, link: str
+    service: Sender, deployment: str, pause: ApprovalPoint, title: str, text: str, link: str
 ) -> Notification:
     commands = answers_to(deployment, pause, pause.then, "roll back the deployment")
     return compose(

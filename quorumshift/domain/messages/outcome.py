@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.approval import Pause
+from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.deployment.poll import (
     AWS_UNAVAILABLE,
     REPLACED,
@@ -126,7 +126,7 @@ class Messages:
     after_rejection: ClassVar[str] = "it is rolled back"
 
     @staticmethod
-    def after_approval(pause: Pause) -> str:
+    def after_approval(pause: ApprovalPoint) -> str:
         """Return what follows an approval, as a clause."""
         return pause.then
 
@@ -151,7 +151,7 @@ class Messages:
         if another:
             text = f"{new} was deployed. {self._superseded(state, another)}"
         if state.stop is not None:
-            why = state.error.message if state.error else state.observation.meaning.cause
+            why = state.error.message if state.error else state.observation.assessment.cause
             why = why.rstrip(". ") or "the cause is unknown"
             text += f" A stop was requested ({why}), but the deployment had already succeeded."
         undo = Command("quorumshift rollback", f"roll back to {old}")
@@ -190,7 +190,11 @@ class Messages:
         clause."""
         failure = caught(state.error or CaughtError())
         cause, advice = self._with_earlier_cause(failure, state), failure.advice
-        if failure.code == "DeploymentActive" and state.room and state.room.decision == "free":
+        if (
+            failure.code == "DeploymentActive"
+            and state.preemption
+            and state.preemption.decision == "free"
+        ):
             advice = _STARTED_LATER
         if state.saving_snapshot and _may_be_rollback(state):
             advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
@@ -276,7 +280,7 @@ class Messages:
         )
 
     def _with_earlier_cause(self, failure: Failure, state: DeployState) -> str:
-        earlier = state.observation.meaning.cause
+        earlier = state.observation.assessment.cause
         return f"{failure.cause.rstrip('. ')}. Before that, {earlier}" if earlier else failure.cause
 
     def _why_stopped(self, state: DeployState, policy: Policy) -> Failure:
@@ -288,7 +292,7 @@ class Messages:
             return Failure("Unknown", "the deployment's status was never polled")
         found = assess_deployment(replace(last, checks=state.checks or last.checks), policy)
         if found.decision is not DeploymentDecision.FAILED:
-            found = last.meaning or found
+            found = last.assessment or found
         return Failure(found.error, found.cause, advice=found.advice)
 
     def _outcome(
@@ -366,7 +370,7 @@ def _preemption(state: DeployState) -> str:
     if state.preempted:
         return f", except that deployment {state.preempted} was preempted and is rolling back"
     request = state.known_request
-    if state.room is None and request and request.when_busy == REPLACE:
+    if state.preemption is None and request and request.when_busy == REPLACE:
         return ", except that a running deployment may have been preempted"
     return ""
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from quorumshift.domain.data import table
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import and_list
 
 _DIGEST = re.compile(r"(sha256:[0-9a-f]{12})[0-9a-f]*")
@@ -25,7 +25,7 @@ class VersionNames:
         """Return a title such as ``Rolled back to etcd:v2: etcd:bad failed on node-2``. It blames
         the new version only if its tasks failed, since an operator may have stopped a good one."""
         result = "failed" if state.observation.failures else "did not finish deploying"
-        nodes = table(state.data, "observation").get("blamed")
+        nodes = get_mapping(state.data, "observation").get("blamed")
         if nodes and isinstance(nodes, list):
             result = f"failed on {and_list([str(node) for node in nodes])}"
         return f"{verb} to {self.old}: {self.new} {result}"
@@ -46,7 +46,7 @@ def revisions_of(state: DeployState) -> VersionNames:
 def requested_image(state: DeployState) -> str:
     """Name the new image by the tag in the request, if any. Its revision only has the digest."""
     image = short_image(state.revision.image)
-    requested = str(table(state.data, "request").get("image") or "")
+    requested = str(get_mapping(state.data, "request").get("image") or "")
     if tag := _TAGGED.fullmatch(requested):
         return f"{re.split('[:@]', image)[0]}:{tag[1]}"
     return image

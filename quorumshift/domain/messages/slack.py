@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from quorumshift.domain.messages.console import alarm_page
-from quorumshift.domain.text import one_line, page
+from quorumshift.domain.text import escape_control_characters, one_line
 
 LONGEST_TEXT = 3000
 MOST_BLOCKS = 50
@@ -30,7 +30,7 @@ def as_slack(subject: str, message: str) -> dict[str, Any]:
     ``text`` in the result is what a phone shows in its notification.
     """
     subject, message = _read_alarm(message) or (subject, message)
-    subject, message = one_line(subject), page(message)
+    subject, message = one_line(subject), escape_control_characters(message)
     paragraphs = message.strip().split("\n\n")
     head = (subject or paragraphs[0].partition("\n")[0]).strip() or "(empty message)"
     if paragraphs[0].strip() == head:

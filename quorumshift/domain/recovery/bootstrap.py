@@ -27,7 +27,7 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole, quorum
 from quorumshift.domain.handover.goal import goal_for
-from quorumshift.domain.recovery.lone_restart import PAGE, RecoveryDecision, RecoveryPlan
+from quorumshift.domain.recovery.quorum_recovery import PAGE, RecoveryDecision, RecoveryPlan
 from quorumshift.domain.text import and_list
 
 OVERDUE_SECONDS = 540.0

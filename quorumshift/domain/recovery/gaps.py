@@ -28,9 +28,14 @@ from datetime import UTC, datetime
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState, find_lost_quorum
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
-from quorumshift.domain.handover.locks import is_locked, is_ours, is_pinned, locked
+from quorumshift.domain.handover.locks import (
+    has_external_protection,
+    has_our_lock,
+    is_locked,
+    locked,
+)
 from quorumshift.domain.text import and_list
 
 METRIC = "GuardGaps"
@@ -43,7 +48,7 @@ RECOVER_ADVICE = (
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class ProtectionGap:
     """One reason why the quorum is not guarded."""
 
     code: str
@@ -69,7 +74,9 @@ class Gap:
         return f"{self.cause}. {self.advice[0].upper()}{self.advice[1:]}."
 
 
-def find_gaps(seen: ClusterObservation, policy: Policy, unguarded: str = "") -> tuple[Gap, ...]:
+def find_gaps(
+    seen: ClusterObservation, policy: Policy, unguarded: str = ""
+) -> tuple[ProtectionGap, ...]:
     """Return the gaps that one observation shows. ``unguarded``: the id of a deployment that runs
     without our hooks, or empty."""
     found = (
@@ -86,16 +93,18 @@ def needs_hooks(deployment: Deployment, seen: ClusterObservation) -> bool:
     left evidence by then, it has none. ``seen``: as observed for this deployment."""
     foreign = deployment.revision is None and not (deployment.undoes or deployment.creates_service)
     installs = any(node.colour is Colour.GREEN for node in seen.nodes)
-    return foreign and installs and deployment.progress is Progress.RUNNING
+    return foreign and installs and deployment.progress is DeploymentStatus.RUNNING
 
 
-def cannot_observe(error: str) -> Gap:
+def cannot_observe(error: str) -> ProtectionGap:
     """Return the gap for a run of the periodic reconciler that has failed as a whole."""
     fix = (
         "run `quorumshift doctor` and check https://health.aws.amazon.com. Existing locks remain "
         "valid for half of raft.lock_minutes"
     )
-    return Gap("cannot-observe", f"The periodic reconciler failed: {error.rstrip('. ')}", fix)
+    return ProtectionGap(
+        "cannot-observe", f"The periodic reconciler failed: {error.rstrip('. ')}", fix
+    )
 
 
 def as_deployed(policy: Policy, look: ClusterState) -> Policy:
@@ -106,19 +115,21 @@ def as_deployed(policy: Policy, look: ClusterState) -> Policy:
     return replace(policy, lock_minutes=look.lock_minutes or usual or policy.lock_minutes)
 
 
-def _membership(seen: ClusterObservation) -> Gap | None:
+def _membership(seen: ClusterObservation) -> ProtectionGap | None:
     if lost := find_lost_quorum(seen):
         cause = f"Quorum lost: only {len(lost.answering)} of {lost.voters} voters responded"
-        return Gap(QUORUM_LOST, cause, "leave all tasks running and run `quorumshift recover`")
+        return ProtectionGap(
+            QUORUM_LOST, cause, "leave all tasks running and run `quorumshift recover`"
+        )
     if not seen.membership_unknown or not any(node.ready for node in seen.nodes):
         return None
     why = " ".join(seen.unknown).rstrip(". ") or "no node responded"
     fix = "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
-    return Gap(MEMBERSHIP_UNKNOWN, f"Cannot read the member list: {why}", fix)
+    return ProtectionGap(MEMBERSHIP_UNKNOWN, f"Cannot read the member list: {why}", fix)
 
 
-def _without_hooks(deployment: str) -> Gap:
-    return Gap(
+def _without_hooks(deployment: str) -> ProtectionGap:
+    return ProtectionGap(
         f"no-hooks-{deployment}",
         f"Deployment {deployment} is running without quorumshift's lifecycle hooks, so the votes "
         "will not be handed over to the new tasks",
@@ -128,8 +139,8 @@ def _without_hooks(deployment: str) -> Gap:
     )
 
 
-def _unreadable(seen: ClusterObservation) -> Gap:
-    return Gap(
+def _unreadable(seen: ClusterObservation) -> ProtectionGap:
+    return ProtectionGap(
         "unreadable-tag",
         f"Cannot parse tag {and_list(seen.unreadable)}, so the lock or replacement that it tracks "
         "is no longer managed",
@@ -138,12 +149,12 @@ def _unreadable(seen: ClusterObservation) -> Gap:
     )
 
 
-def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> Gap | None:
+def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> ProtectionGap | None:
     """Report too low a desired count: ECS protects, and renews, no more tasks than that."""
     least = min(2 if seen.declared else policy.minimum_voters, len(seen.voters))
     if seen.desired >= least:
         return None
-    return Gap(
+    return ProtectionGap(
         "too-few-tasks",
         f"The desired count is {seen.desired} but the cluster has {len(seen.voters)} voters, so "
         "their locks cannot be renewed and ECS will stop voters",
@@ -152,10 +163,10 @@ def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> Gap | None:
     )
 
 
-def _not_renewed(seen: ClusterObservation, policy: Policy) -> Gap | None:
+def _not_renewed(seen: ClusterObservation, policy: Policy) -> ProtectionGap | None:
     """Report overdue locks: a working periodic reconciler renews them before half their time."""
     half = seen.at + policy.lock_minutes * 30
-    ours = (node for node in seen.voters if is_ours(node, seen.at))
+    ours = (node for node in seen.voters if has_our_lock(node, seen.at))
     late = [node.address for node in ours if (node.locked_until or 0) < half]
     if not late or not policy.reconcile:
         return None
@@ -164,19 +175,21 @@ def _not_renewed(seen: ClusterObservation, policy: Policy) -> Gap | None:
         "its schedule is enabled"
     )
     cause = f"The lock on {and_list(late)} was not renewed"
-    return Gap("not-renewed", cause, fix, first_expiry(seen))
+    return ProtectionGap("not-renewed", cause, fix, first_expiry(seen))
 
 
-def _no_slots(seen: ClusterObservation, policy: Policy) -> Gap | None:
+def _no_slots(seen: ClusterObservation, policy: Policy) -> ProtectionGap | None:
     """Report a lack of lock slots. During a deployment the handover decides that."""
     tasks = [node for node in seen.nodes if node.task]
     exposed = [n.address for n in tasks if n in seen.voters and not is_locked(n, seen.at)]
-    others = [n.address for n in tasks if n not in seen.voters and is_pinned(n, seen.at)]
+    others = [
+        n.address for n in tasks if n not in seen.voters and has_external_protection(n, seen.at)
+    ]
     full = len(locked(seen)) >= seen.desired
     idle = all(node.colour is Colour.BLUE for node in tasks)
     if not (exposed and others and full and idle and policy.reconcile) or seen.membership_unknown:
         return None
-    return Gap(
+    return ProtectionGap(
         "no-slots",
         f"Cannot lock {and_list(exposed)}. ECS protects at most {seen.desired} tasks, and another "
         f"user or tool has protected {and_list(others)}",

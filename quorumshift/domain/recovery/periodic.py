@@ -15,12 +15,12 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, N
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of
 from quorumshift.domain.cluster.state import find_lost_quorum
-from quorumshift.domain.deployment.approval import must_go_on
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
 from quorumshift.domain.handover.between_deployments import votes_in_place
 from quorumshift.domain.handover.locks import locked_votes, our_locks, unneeded_locks
-from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
+from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, first_expiry
 from quorumshift.domain.recovery.rollback import ATTEMPTS, STUCK_ROLLBACK_ADVICE, members_to_remove
 from quorumshift.domain.text import and_list
 
@@ -81,11 +81,11 @@ class PeriodicObservation:
     """Everything that the periodic reconciler knows when it decides.
 
     ``cluster``: the Raft cluster.
-    ``ours``: the last deployment that an execution of ours started, if there is one.
-    ``undoing``: the rollback of that deployment is in progress.
+    ``own_deployment``: the last deployment that an execution of ours started, if there is one.
+    ``rollback_running``: the rollback of that deployment is in progress.
     ``other``: the id of any other deployment that is in progress, or empty.
     ``followed``: the deployment's execution runs, has only just ended, or is not known.
-    ``moving``: a handover runs.
+    ``handover_running``: a handover runs.
     ``reverse_handovers``: how many handovers have already tried to bring the deployment's votes
     back to blue.
     ``unanswered_hook``: the hook invocation that the deployment's handover left without a result
@@ -94,15 +94,15 @@ class PeriodicObservation:
     ``foreign``: the deployment of somebody else that runs or is being rolled back. ``cluster`` and
     ``reverse_handovers`` are then about this one.
     ``unguarded``: its id if it runs without our hooks, or empty.
-    ``left_on_green``: ``ours`` ended without a rollback, and its tasks are the primary task set.
+    ``left_on_green``: ``own_deployment`` ended without a rollback, and its tasks are the primary task set.
     """
 
     cluster: ClusterObservation
-    ours: Deployment | None = None
-    undoing: bool = False
+    own_deployment: Deployment | None = None
+    rollback_running: bool = False
     other: str = ""
     followed: bool = True
-    moving: bool = False
+    handover_running: bool = False
     reverse_handovers: int = 0
     unanswered_hook: str = ""
     suspended_for: str | None = None
@@ -113,28 +113,33 @@ class PeriodicObservation:
     @property
     def deployment(self) -> str:
         """The id of the deployment that the actions are about, or empty."""
-        about = self.foreign or self.ours
+        about = self.foreign or self.own_deployment
         return about.id if about else ""
 
     @property
     def running(self) -> bool:
         """Whether the deployment is in progress."""
-        return self.ours is not None and self.ours.progress is Progress.RUNNING
+        return (
+            self.own_deployment is not None
+            and self.own_deployment.progress is DeploymentStatus.RUNNING
+        )
 
     @property
     def final(self) -> bool:
         """Whether the deployment must go on to its end, because it cannot be undone any more."""
-        return self.ours is not None and must_go_on(self.ours, self.cluster)
+        return self.own_deployment is not None and is_unsafe_to_stop(
+            self.own_deployment, self.cluster
+        )
 
     @property
     def under_way(self) -> bool:
         """Whether any deployment or rollback is in progress."""
-        return self.running or self.undoing or bool(self.other)
+        return self.running or self.rollback_running or bool(self.other)
 
     @property
     def alone(self) -> bool:
         """Whether no execution and no other deployment is running."""
-        return not (self.followed or self.moving or self.other)
+        return not (self.followed or self.handover_running or self.other)
 
     @property
     def known(self) -> bool:
@@ -154,7 +159,7 @@ def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, 
         found.append(PeriodicAction.RENEW)
     if locks_to_release(facts, policy):
         found.append(PeriodicAction.RELEASE)
-    if facts.unanswered_hook and not facts.moving and _waits(facts):
+    if facts.unanswered_hook and not facts.handover_running and _waits(facts):
         found.append(PeriodicAction.ANSWER)
     if facts.running and alone and not facts.final:
         found.append(PeriodicAction.STOP)
@@ -164,7 +169,7 @@ def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, 
     elif alone and not under_way and find_lost_quorum(facts.cluster):
         found.append(PeriodicAction.RECONCILE)  # which notifies the operator
     replacement = facts.cluster.replacement
-    if replacement and not (under_way or facts.moving):
+    if replacement and not (under_way or facts.handover_running):
         if progress_of(replacement, facts.cluster, policy) is not ReplacementProgress.MOVING:
             found.append(PeriodicAction.FINISH_REPLACEMENT)
     elif alone and known and not votes and not under_way and facts.suspended_for:
@@ -172,12 +177,12 @@ def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, 
     return tuple(found)
 
 
-def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[Gap, ...]:
+def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[ProtectionGap, ...]:
     """Return the gaps in the guard, with a rollback that waits for votes which nobody moves."""
     found = find_gaps(facts.cluster, policy, facts.unguarded)
-    given_up = facts.reverse_handovers >= ATTEMPTS and not facts.moving
+    given_up = facts.reverse_handovers >= ATTEMPTS and not facts.handover_running
     votes = members_to_remove(facts.cluster)
-    if not (given_up and votes and (facts.undoing or facts.foreign)):
+    if not (given_up and votes and (facts.rollback_running or facts.foreign)):
         return found
     cause = (
         f"The rollback of {facts.deployment} is stuck: {ATTEMPTS} reverse handovers failed to "
@@ -187,7 +192,7 @@ def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[Gap, ...]:
         "leave all voters running and run `quorumshift plan` to see what is blocking the "
         f"rollback. {STUCK_ROLLBACK_ADVICE}"
     )
-    return (*found, Gap(f"stranded-{facts.deployment}", cause, fix))
+    return (*found, ProtectionGap(f"stranded-{facts.deployment}", cause, fix))
 
 
 def failure_code(action: PeriodicAction) -> str:
@@ -195,11 +200,11 @@ def failure_code(action: PeriodicAction) -> str:
     return f"cannot-{action.value}"
 
 
-def action_failed(action: PeriodicAction, error: str, seen: ClusterObservation) -> Gap:
+def action_failed(action: PeriodicAction, error: str, seen: ClusterObservation) -> ProtectionGap:
     """Return the gap for an action that has failed."""
     cause = f"The periodic reconciler failed to {_PURPOSES[action]}: {error.rstrip('. ')}"
     fix = "fix this error. For details, run `quorumshift doctor` and `quorumshift plan`"
-    return Gap(failure_code(action), cause, fix, first_expiry(seen))
+    return ProtectionGap(failure_code(action), cause, fix, first_expiry(seen))
 
 
 def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
@@ -216,7 +221,7 @@ def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, 
     all that ``unneeded_locks`` names. A lock that is younger than the time between two calls of the
     periodic reconciler stays: the execution that made it may not be visible yet.
     """
-    if facts.moving or not facts.known:
+    if facts.handover_running or not facts.known:
         return ()
     seen = facts.cluster
     young = seen.at + policy.lock_minutes * 60 - EVERY_SECONDS
@@ -230,8 +235,8 @@ def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, 
 def _waits(facts: PeriodicObservation) -> bool:
     return (
         facts.running
-        and facts.ours is not None
-        and facts.ours.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+        and facts.own_deployment is not None
+        and facts.own_deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
     )
 
 
@@ -239,9 +244,9 @@ def _foreign(facts: PeriodicObservation, votes: tuple[str, ...]) -> list[Periodi
     """The actions for a foreign deployment, which no execution follows. With our hooks it needs
     nothing unless it is rolled back. Without them it can never end, and a rollback is safe while
     green has no vote."""
-    if facts.foreign is None or facts.moving or not facts.known:
+    if facts.foreign is None or facts.handover_running or not facts.known:
         return []
-    if facts.foreign.progress in (Progress.FAILED, Progress.STOPPED):
+    if facts.foreign.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED):
         return (
             [PeriodicAction.REVERSE_HANDOVER]
             if votes and facts.reverse_handovers < ATTEMPTS
@@ -256,11 +261,14 @@ def _votes(
     facts: PeriodicObservation, votes: tuple[str, ...], policy: Policy
 ) -> list[PeriodicAction]:
     """The actions on votes: back to blue during a rollback, and to the tasks after it."""
-    undone = facts.ours is not None and facts.ours.progress is not Progress.SUCCEEDED
+    undone = (
+        facts.own_deployment is not None
+        and facts.own_deployment.progress is not DeploymentStatus.SUCCEEDED
+    )
     must_return = undone and not (facts.final or facts.left_on_green)
     if votes and must_return and facts.reverse_handovers < ATTEMPTS:
         return [PeriodicAction.REVERSE_HANDOVER]
-    if facts.running or facts.undoing:
+    if facts.running or facts.rollback_running:
         return []
     living = any(node.address in votes and node.task for node in facts.cluster.nodes)
     return [PeriodicAction.RECONCILE] if policy.reconcile or living else []

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from itertools import pairwise
 
-from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
 
 DAILY = "daily"
 """The folder of all series, and the key in the schedule's event."""

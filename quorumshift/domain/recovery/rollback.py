@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.health import claimants, is_limited
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
 from quorumshift.domain.handover.locks import unneeded_locks
 
 ROLLBACK_VISIBLE_SECONDS = 10
@@ -101,7 +101,7 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
     keep it alive until blue has them. Once another deployment is in progress, the votes belong to
     that one, and only the outcome of this rollback is left to report.
     """
-    if seen.deployment.progress is Progress.SUCCEEDED:
+    if seen.deployment.progress is DeploymentStatus.SUCCEEDED:
         return RollbackAssessment(
             RollbackDecision.SUCCEEDED,
             f"{seen.deployment.id} succeeded before it could be stopped",
@@ -132,7 +132,7 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
             f"after {ATTEMPTS} attempts to hand the votes back to blue, the member list still "
             f"includes {', '.join(votes)}: {seen.reverse_handovers.why}",
         )
-    if seen.deployment.progress is Progress.RUNNING:
+    if seen.deployment.progress is DeploymentStatus.RUNNING:
         return _wait(seen, "the deployment is being stopped")
     if len(seen.cluster.voters) < seen.minimum_voters and not seen.reverse_handovers.ended:
         return RollbackAssessment(
@@ -143,7 +143,7 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
 
 def lacks_rollback(deployment: Deployment) -> bool:
     """Whether a deployment started tasks and then ended, with nothing to undo or replace it."""
-    has_ended = deployment.progress in (Progress.FAILED, Progress.STOPPED)
+    has_ended = deployment.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED)
     has_tasks = deployment.stage("BeforeInstall") is StageStatus.DONE
     return has_ended and has_tasks and not (deployment.undone_by or deployment.replaced_by)
 
@@ -180,9 +180,9 @@ def _after_the_stop(seen: RollbackObservation) -> RollbackAssessment:
             RollbackDecision.FAILED,
             f"the rollback never started, and {len(green)} green tasks are still running",
         )
-    if seen.undo.progress is Progress.RUNNING:
+    if seen.undo.progress is DeploymentStatus.RUNNING:
         return _wait(seen, f"rollback {seen.undo.id} is in progress")
-    if seen.undo.progress is Progress.SUCCEEDED:
+    if seen.undo.progress is DeploymentStatus.SUCCEEDED:
         return RollbackAssessment(RollbackDecision.DONE, f"rollback {seen.undo.id} succeeded")
     return RollbackAssessment(
         RollbackDecision.FAILED,
@@ -251,4 +251,4 @@ def recovery_of(ended: EndedHandover, deployment: Deployment | None, longest: fl
 
 def _rolls_back(deployment: Deployment) -> bool:
     """Whether the votes must return to blue, whatever the hook's result was."""
-    return deployment.progress in (Progress.FAILED, Progress.STOPPED)
+    return deployment.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED)

@@ -13,14 +13,14 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.deployment.serving import Routing, merge_groups, who_serves
-from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.gaps import ProtectionGap
 
 MISROUTED = "misrouted"
 TEST_MISROUTED = "test-misrouted"
 """Only the test listener is wrong. That blocks deployments, but doesn't affect users."""
 _FINAL_ACTIONS = ("forward", "redirect", "fixed-response")
 _CHECK_TARGETS = "run `quorumshift doctor` to see why the load balancer has no healthy targets"
-_NO_RULE = Gap(
+_NO_RULE = ProtectionGap(
     MISROUTED,
     "No rule on the production listener forwards to the service's target groups",
     "restore the service's listener rule, then check it with `quorumshift doctor`",
@@ -32,7 +32,7 @@ def find_misrouting(
     cluster: ClusterObservation,
     revisions: Mapping[str, str],
     test_routings: Sequence[Routing] = (),
-) -> Gap | None:
+) -> ProtectionGap | None:
     """Report traffic that doesn't reach the right tasks. Call it only between deployments, when
     the blue tasks are the service's primary ones. ``revisions`` maps addresses to revisions.
 
@@ -65,22 +65,24 @@ def find_misrouting(
         # Without a ready voter, the service is still starting or has lost its quorum.
         if not (is_failing and voters):
             return None
-        return Gap(MISROUTED, f"The cluster is running, but {serving}", _CHECK_TARGETS)
+        return ProtectionGap(MISROUTED, f"The cluster is running, but {serving}", _CHECK_TARGETS)
     name = groups[destination].group
     command = _build_repair(required, destination)
-    return Gap(
+    return ProtectionGap(
         MISROUTED,
         f"All production traffic should go to target group {name}, but {serving}",
         f"send the traffic to {name} by running `{command}`",
     )
 
 
-def _check_test_listener(routings: Sequence[Routing], destination: str, name: str) -> Gap | None:
+def _check_test_listener(
+    routings: Sequence[Routing], destination: str, name: str
+) -> ProtectionGap | None:
     """Report a test listener that doesn't forward everything to the serving target group."""
     command = _build_repair(routings, destination)
     if not command:
         return None
-    return Gap(
+    return ProtectionGap(
         TEST_MISROUTED,
         "Users are not affected, but deployments will fail until the test listener forwards to "
         f"target group {name}",

@@ -10,11 +10,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.approval import APPROVALS, BEFORE_TRAFFIC
 from quorumshift.domain.deployment.strategy import minutes_in_all
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.safeguards import Safeguards
+from quorumshift.domain.serialization import from_json
 
 LONGEST_DESCRIPTION = 200
 """CodeDeploy takes 256 characters; the rest is for the execution's mark."""

@@ -11,12 +11,12 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import QuorumshiftError
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import snapshot_missing
 from quorumshift.domain.recovery.retention import DAY_SECONDS, expired, stamp
 from quorumshift.guard.decisions import backups
-from quorumshift.guard.model.journals import Backup, Identity, Journal, Told
+from quorumshift.guard.model.journals import Backup, Identity, Journal, SentAlert
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock, Notifier, Storage
@@ -62,11 +62,11 @@ class BackupLog:
         if alert := backups.next_alert(self._read_alerts(last), stamp(last.at), now):
             if alert.times:
                 notifier.notify(snapshot_missing(service, backups.why_overdue(last)))
-            self.storage.journal(Told, Journal.NO_BACKUP.value, most=1).write(alert)
+            self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1).write(alert)
 
-    def _read_alerts(self, last: Backup) -> list[Told]:
+    def _read_alerts(self, last: Backup) -> list[SentAlert]:
         """Return the latest alert, unless a snapshot has succeeded since."""
-        alerts = self.storage.journal(Told, Journal.NO_BACKUP.value, most=1)
+        alerts = self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1)
         latest = next(alerts.newest_first(self.clock.now() - _HISTORY_SECONDS), None)
         return [latest] if latest and latest.cause == stamp(last.at) else []
 

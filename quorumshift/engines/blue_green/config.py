@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.config import adopt, choices, load_balancer
 from quorumshift.config.deployment import OWN_ALARMS
-from quorumshift.config.keys import Layout, OwnKeys
+from quorumshift.config.keys import ConfigExtension, Layout
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _HTTPS_KEYS = {"certificate", "host", "plain_http", "grpc"}
 """A file with one of these keys is not of format 1."""
 
 
-def _validate_configuration(configuration: Configuration, origin: Origin) -> None:
+def _validate_configuration(configuration: Configuration, origin: ConfigSource) -> None:
     """Reject a server type, alarm list or load balancer that blue/green deployments can't use."""
     kind = choices.kind_rules(configuration.raft.dialect)
     if kind.full_capabilities.automatic_promotion:
@@ -36,7 +36,7 @@ def _validate_configuration(configuration: Configuration, origin: Origin) -> Non
     load_balancer.check(configuration, origin)
 
 
-def _upgrade_old_format(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
+def _upgrade_old_format(tables: dict[str, Any], origin: ConfigSource) -> Iterator[str]:
     """Default an old configuration file without HTTPS settings to plain HTTP, and yield a
     warning."""
     balancer = tables.setdefault("load_balancer", {})
@@ -50,7 +50,7 @@ def _upgrade_old_format(tables: dict[str, Any], origin: Origin) -> Iterator[str]
         )
 
 
-BLUE_GREEN = OwnKeys(
+BLUE_GREEN = ConfigExtension(
     check=_validate_configuration,
     layout=lambda _: Layout(has_load_balancer=True),
     upgrade=_upgrade_old_format,

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 from quorumshift.engines.blue_green import BlueGreen, Hook
 from quorumshift.names import HOOKS, kebab
 
@@ -36,7 +36,7 @@ class CodeDeploy(BlueGreen):
     safety_probes = (("codedeploy_protects",),)
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         """The configuration keys and validation rules of this engine."""
         from quorumshift.engines.codedeploy.config import KEYS
 

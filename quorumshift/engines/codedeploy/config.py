@@ -12,7 +12,7 @@ from quorumshift.engines.blue_green.config import BLUE_GREEN
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _ECS_STRATEGY_NAME = "blue-green"
 """In 0.1.0 it could be the name of a team's own configuration."""
@@ -22,7 +22,7 @@ _STRATEGY_ADVICE = (
 )
 
 
-def _validate_configuration(configuration: Configuration, origin: Origin) -> None:
+def _validate_configuration(configuration: Configuration, origin: ConfigSource) -> None:
     """Reject a ``deployment.config`` that CodeDeploy can't use, then apply the shared blue/green
     rules."""
     config, key = configuration.deployment.config, "deployment.config"
@@ -40,7 +40,7 @@ def _validate_configuration(configuration: Configuration, origin: Origin) -> Non
     BLUE_GREEN.check(configuration, origin)
 
 
-def _upgrade_old_format(tables: dict[str, Any], origin: Origin) -> Iterator[str]:
+def _upgrade_old_format(tables: dict[str, Any], origin: ConfigSource) -> Iterator[str]:
     """Upgrade an old configuration file, and yield warnings, such as for an ambiguous
     ``deployment.config``."""
     yield from BLUE_GREEN.upgrade(tables, origin)

@@ -8,13 +8,17 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every
-from quorumshift.domain.deployment.marks import Mark, mark_for, read_mark
+from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
+from quorumshift.domain.deployment.metadata import (
+    DeploymentMetadata,
+    build_metadata,
+    parse_metadata,
+)
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStage,
+    DeploymentStatus,
     EndedBy,
-    Progress,
     StageStatus,
     Traffic,
 )
@@ -28,9 +32,9 @@ _ANY_REVISION = "none:0"
 _BATCH_SIZE = 25
 """The most deployments that one call of BatchGetDeployments takes."""
 _FINAL_STATUSES = {
-    "Succeeded": Progress.SUCCEEDED,
-    "Failed": Progress.FAILED,
-    "Stopped": Progress.STOPPED,
+    "Succeeded": DeploymentStatus.SUCCEEDED,
+    "Failed": DeploymentStatus.FAILED,
+    "Stopped": DeploymentStatus.STOPPED,
 }
 _STAGES = {
     "Pending": StageStatus.PENDING,
@@ -69,11 +73,11 @@ class DeploymentFinder:
         """List the deployments that haven't ended, whoever started them."""
         return self._list_deployments(includeOnlyStatuses=list(ACTIVE))
 
-    def list_succeeded_or_stopped(self) -> Iterator[tuple[dict[str, Any], Mark]]:
+    def list_succeeded_or_stopped(self) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
         """List quorumshift's successful and stopped deployments, each with its mark."""
         return _filter_ours(self._list_deployments(includeOnlyStatuses=["Succeeded", "Stopped"]))
 
-    def list_ours(self, since: str) -> Iterator[tuple[dict[str, Any], Mark]]:
+    def list_ours(self, since: str) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
         """List the deployments that quorumshift started after ``since`` (ISO 8601), each with its
         mark."""
         return _filter_ours(self._list_deployments(createTimeRange={"start": since}))
@@ -93,24 +97,26 @@ class DeploymentFinder:
     def _list_deployments(self, **filters: Any) -> Iterator[dict[str, Any]]:
         """List and describe the group's deployments that match these ListDeployments filters."""
         arguments = {**self.group, **filters}
-        ids = every(self._codedeploy.list_deployments, "deployments", optional=True, **arguments)
+        ids = paginate(self._codedeploy.list_deployments, "deployments", optional=True, **arguments)
         return self.describe_all(list(ids))
 
 
 def find_started_by(execution: str, deployments: Iterable[dict[str, Any]]) -> str | None:
     """Return the ID of the deployment whose description marks it as this execution's, if any."""
     for deployment in deployments:
-        mark = read_mark(deployment.get("description"))
+        mark = parse_metadata(deployment.get("description"))
         if mark is not None and mark.execution == execution:
             return str(deployment["deploymentId"])
     return None
 
 
-def _filter_ours(deployments: Iterable[dict[str, Any]]) -> Iterator[tuple[dict[str, Any], Mark]]:
+def _filter_ours(
+    deployments: Iterable[dict[str, Any]],
+) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
     """Yield each deployment whose description has quorumshift's mark, with that mark. Skip the
     rollbacks that CodeDeploy started."""
     for deployment in deployments:
-        mark = read_mark(deployment.get("description"))
+        mark = parse_metadata(deployment.get("description"))
         if mark and not (deployment.get("rollbackInfo") or {}).get(
             "rollbackTriggeringDeploymentId"
         ):
@@ -154,17 +160,17 @@ class CodeDeployDeployments:
         try:
             info = self._codedeploy.get_deployment(deploymentId=deployment)["deploymentInfo"]
         except ClientError as error:
-            if code(error) == "DeploymentDoesNotExistException":
+            if aws_error_code(error) == "DeploymentDoesNotExistException":
                 raise MissingResource(
                     f"CodeDeploy deployment {deployment} was not found (history is kept for 90 "
                     "days)"
                 ) from error
             raise
-        progress = _FINAL_STATUSES.get(str(info.get("status")), Progress.RUNNING)
+        progress = _FINAL_STATUSES.get(str(info.get("status")), DeploymentStatus.RUNNING)
         error_info = info.get("errorInformation") or {}
         rollback_info = info.get("rollbackInfo") or {}
         override = info.get("overrideAlarmConfiguration") or {}
-        mark = read_mark(info.get("description"))
+        mark = parse_metadata(info.get("description"))
         irreversible = mark is not None and mark.irreversible
         ignored = mark.ignored_alarm_ids if mark else ()
         return Deployment(
@@ -188,7 +194,7 @@ class CodeDeployDeployments:
         try:
             self._codedeploy.stop_deployment(deploymentId=deployment, autoRollbackEnabled=True)
         except ClientError as error:
-            if code(error) != "DeploymentAlreadyCompletedException":
+            if aws_error_code(error) != "DeploymentAlreadyCompletedException":
                 raise
 
     def active(self) -> str | None:
@@ -200,7 +206,7 @@ class CodeDeployDeployments:
     def of_execution(self, execution: str, since: str) -> str | None:
         """Return the ID of the deployment that this execution started, even if it has ended, or
         ``None``."""
-        return self._finder.find(mark_for(execution, _ANY_REVISION).execution, since)
+        return self._finder.find(build_metadata(execution, _ANY_REVISION).execution, since)
 
     def ended_well(self) -> tuple[Deployed, ...]:
         """Return the successful deployments that quorumshift started, newest first.
@@ -224,7 +230,8 @@ class CodeDeployDeployments:
             reverse=True,
         )
         return tuple(
-            Deployed(mark.revision, mark.over, mark.irreversible, mark.was) for _, mark in succeeded
+            Deployed(mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest)
+            for _, mark in succeeded
         )
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
@@ -243,7 +250,7 @@ class CodeDeployDeployments:
                 deploymentId=deployment, targetId=self._target
             )
         except ClientError as error:
-            if code(error) in (
+            if aws_error_code(error) in (
                 "DeploymentNotStartedException",
                 "DeploymentTargetDoesNotExistException",
                 "InvalidDeploymentTargetIdException",
@@ -276,14 +283,14 @@ def _parse_traffic(task_sets: list[dict[str, Any]]) -> Traffic | None:
     return Traffic(weights.get("blue", 0.0), weights.get("green", 0.0))
 
 
-def _classify_end(progress: Progress, error_code: str) -> EndedBy:
+def _classify_end(progress: DeploymentStatus, error_code: str) -> EndedBy:
     """Work out what ended an unsuccessful deployment: an alarm, a hook, a stop request or
     CodeDeploy."""
-    if progress in (Progress.RUNNING, Progress.SUCCEEDED):
+    if progress in (DeploymentStatus.RUNNING, DeploymentStatus.SUCCEEDED):
         return EndedBy.NOTHING
     if error_code in _CAUSE_BY_ERROR_CODE:
         return _CAUSE_BY_ERROR_CODE[error_code]
-    stopped_manually = progress is Progress.STOPPED and not error_code
+    stopped_manually = progress is DeploymentStatus.STOPPED and not error_code
     return EndedBy.REQUEST if stopped_manually else EndedBy.ENGINE
 
 
@@ -310,5 +317,5 @@ class CodeDeployAnswers:
                 status="Succeeded" if succeeded else "Failed",
             )
         except ClientError as error:
-            if code(error) not in _ALREADY_ENDED_ERRORS:
+            if aws_error_code(error) not in _ALREADY_ENDED_ERRORS:
                 raise

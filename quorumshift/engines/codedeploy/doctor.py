@@ -6,7 +6,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, because, check, listed
+from quorumshift.doctor.checks import (
+    REDEPLOY,
+    Checklist,
+    PendingStacks,
+    because,
+    check,
+    join_sorted,
+)
 from quorumshift.doctor.deployment import DeploymentSetup, check_active, check_alarms, read_setup
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
@@ -255,7 +262,7 @@ def _check_group_resources(
     checks.require(
         group.services == (wanted,),
         _SERVICE_CHECK,
-        listed(group.services) or "none",
+        join_sorted(group.services) or "none",
         f"expected service {wanted}. Correct [names], or {fix}",
     )
     check_setup_listeners(checks, _LISTENERS_CHECK, expected, facts, group, fix)
@@ -268,7 +275,7 @@ def _check_auto_rollback(checks: Checklist, group: DeploymentSetup) -> None:
     checks.require(
         not missing,
         "auto rollback",
-        f"not enabled for {listed(missing)}"
+        f"not enabled for {join_sorted(missing)}"
         if missing
         else "enabled for failures, alarms and stop requests",
         f"{REDEPLOY}. Until then, failed deployments won't roll back",

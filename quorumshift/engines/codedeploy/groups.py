@@ -9,7 +9,7 @@ from typing import Any, Literal
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.deployment.progress import Alarm, TrafficStep, at_once, canary, linear
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.names import HOOKS
@@ -25,12 +25,12 @@ def find_deployment_group(codedeploy: Any, cluster: str, service: str) -> dict[s
     Raises ``ClientError`` if the group wasn't found and some application couldn't be read.
     """
     last_error = None
-    applications = every(codedeploy.list_applications, "applications")
+    applications = paginate(codedeploy.list_applications, "applications")
     # An account may have hundreds, so those that are named after the service come first.
     for application in sorted(applications, key=lambda name: service not in name):
         try:
             list_groups = codedeploy.list_deployment_groups
-            for name in every(list_groups, "deploymentGroups", applicationName=application):
+            for name in paginate(list_groups, "deploymentGroups", applicationName=application):
                 group = codedeploy.get_deployment_group(
                     applicationName=application, deploymentGroupName=name
                 )["deploymentGroupInfo"]
@@ -139,7 +139,7 @@ class TrafficShifts:
         try:
             response = self._codedeploy.get_deployment_config(deploymentConfigName=config)
         except ClientError as error:
-            if code(error) != "DeploymentConfigDoesNotExistException":
+            if aws_error_code(error) != "DeploymentConfigDoesNotExistException":
                 raise
             raise InvalidRequest(
                 f"deploymentConfig: CodeDeploy configuration {config!r} was not found; use an "

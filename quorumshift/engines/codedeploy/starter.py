@@ -13,7 +13,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.deployment.appspec import (
     MOST_ALARMS,
     ROLLBACK_EVENTS,
@@ -21,7 +21,7 @@ from quorumshift.domain.deployment.appspec import (
     Blueprint,
     app_spec,
 )
-from quorumshift.domain.deployment.marks import Mark, describe
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, describe
 from quorumshift.domain.deployment.progress import alarm_id
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.codedeploy.deployments import ACTIVE, DeploymentFinder, find_started_by
@@ -61,7 +61,7 @@ class CodeDeployStarter:
         task_definition: str,
         config: str,
         description: str,
-        mark: Mark,
+        mark: DeploymentMetadata,
         since: str,
         *,
         ignore_alarms: bool = False,
@@ -87,11 +87,11 @@ class CodeDeployStarter:
                 **self._build_overrides(disable_alarms, mark.ignored_alarm_ids),
             )
         except ClientError as error:
-            if code(error) == "DeploymentLimitExceededException":
+            if aws_error_code(error) == "DeploymentLimitExceededException":
                 return self._adopt_after_refusal(error, mark.execution, since)
             raise DeploymentRefused(
-                f"CodeDeploy could not start a deployment of {self._group_name}: {message(error)} "
-                f"({code(error)}). Run `quorumshift doctor` to check the deployment group"
+                f"CodeDeploy could not start a deployment of {self._group_name}: {aws_error_message(error)} "
+                f"({aws_error_code(error)}). Run `quorumshift doctor` to check the deployment group"
             ) from error
         return StartedDeployment(str(created["deploymentId"]), adopted=False)
 
@@ -132,7 +132,9 @@ class CodeDeployStarter:
         A new deployment is missing from the lists for some seconds, so the one that the refusal
         names is also looked up by its id.
         """
-        named = list(self._finder.describe_all(_DEPLOYMENT_ID_PATTERN.findall(message(error))))
+        named = list(
+            self._finder.describe_all(_DEPLOYMENT_ID_PATTERN.findall(aws_error_message(error)))
+        )
         own_id = (
             find_started_by(execution, named)
             or self._finder.find(execution, since)
@@ -142,7 +144,7 @@ class CodeDeployStarter:
             return StartedDeployment(own_id, adopted=True)
         raise Transient(
             f"CodeDeploy reports that a deployment of {self._group_name} is in progress, but does "
-            f"not list one ({message(error)}). If this persists, check the account's deployment "
+            f"not list one ({aws_error_message(error)}). If this persists, check the account's deployment "
             "limit in Service Quotas"
         ) from error
 

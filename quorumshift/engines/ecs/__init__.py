@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 from quorumshift.engines.blue_green import BlueGreen, Hook
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ class Ecs(BlueGreen):
     )
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         """The configuration keys and validation rules of this engine."""
         from quorumshift.engines.ecs.config import KEYS
 
@@ -82,7 +82,7 @@ class Ecs(BlueGreen):
     def discovery(self, context: Context) -> TaskDiscovery:
         """Build the adapter that lists the service's tasks, grouped by service revision."""
         from quorumshift.adapters.aws.ecs.service import EcsService
-        from quorumshift.engines.ecs.listed import ServiceRevisions
+        from quorumshift.engines.ecs.listing import ServiceRevisions
 
         service = context.ecs_service
         return EcsService(*service, context.settings.container, ServiceRevisions(*service))
@@ -90,7 +90,7 @@ class Ecs(BlueGreen):
     def deployments(self, context: Context, tasks: TaskDiscovery) -> Deployments:
         """Build the adapter that reads and stops deployments."""
         from quorumshift.engines.ecs.deployments import ServiceDeployments
-        from quorumshift.engines.ecs.listed import build_details_reader
+        from quorumshift.engines.ecs.listing import build_details_reader
 
         moved = context.settings.moved_from_codedeploy
         return ServiceDeployments(
@@ -100,7 +100,7 @@ class Ecs(BlueGreen):
     def starter(self, context: Context) -> DeploymentStarter:
         """Build the adapter that starts deployments, and adds our hooks to a service that we didn't
         create for ECS."""
-        from quorumshift.engines.ecs.listed import build_details_reader
+        from quorumshift.engines.ecs.listing import build_details_reader
         from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
 
         settings, takeover = context.settings, None

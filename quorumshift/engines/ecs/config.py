@@ -10,12 +10,12 @@ from quorumshift.engines.blue_green.config import BLUE_GREEN
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 _HANDOVER_MINUTES = 60
 
 
-def _validate_configuration(configuration: Configuration, origin: Origin) -> None:
+def _validate_configuration(configuration: Configuration, origin: ConfigSource) -> None:
     """Reject settings that the ``ecs`` engine can't use, then apply the shared blue/green rules."""
     deployment, adopt = configuration.deployment, configuration.adopt
     if deployment.hook_minutes != DAY_MINUTES and not configuration.created_for_ecs:

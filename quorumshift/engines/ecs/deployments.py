@@ -14,13 +14,19 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
-from quorumshift.adapters.aws.client import code
-from quorumshift.domain.deployment.marks import Mark, mark_for
-from quorumshift.domain.deployment.progress import Alarm, Deployment, EndedBy, Progress, Traffic
+from quorumshift.adapters.aws.client import aws_error_code
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, build_metadata
+from quorumshift.domain.deployment.progress import (
+    Alarm,
+    Deployment,
+    DeploymentStatus,
+    EndedBy,
+    Traffic,
+)
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.deployment.strategy import BAKE_TIME, CLEAN_UP, SHIFT, stages_at
 from quorumshift.domain.errors import MissingResource
-from quorumshift.engines.ecs.listed import (
+from quorumshift.engines.ecs.listing import (
     ACTIVE,
     ROLLING_BACK,
     ListedDeployments,
@@ -35,7 +41,10 @@ _ROLLBACK_SUFFIX = "-rollback"
 _RUNNING_STATUSES = ("PENDING", "IN_PROGRESS")
 _STOPPED_STATUSES = ("STOP_REQUESTED", "STOPPED")
 _SUCCESSFUL = "SUCCESSFUL"
-_ROLLBACK_RESULTS = {"ROLLBACK_SUCCESSFUL": Progress.SUCCEEDED, "ROLLBACK_FAILED": Progress.FAILED}
+_ROLLBACK_RESULTS = {
+    "ROLLBACK_SUCCESSFUL": DeploymentStatus.SUCCEEDED,
+    "ROLLBACK_FAILED": DeploymentStatus.FAILED,
+}
 _CONFIGURATION = "deploymentConfiguration"
 _TOO_LATE_ERROR = "ConflictException"
 """StopServiceDeployment's error once a deployment has ended or stops blue (API reference)."""
@@ -62,7 +71,7 @@ def is_replaced(details: Mapping[str, Any]) -> bool:
     return details["status"] in _STOPPED_STATUSES
 
 
-def parse_deployment(details: Mapping[str, Any], mark: Mark | None) -> Deployment:
+def parse_deployment(details: Mapping[str, Any], mark: DeploymentMetadata | None) -> Deployment:
     """Convert an entry from DescribeServiceDeployments to a ``Deployment``.
 
     ``mark`` holds the request's options if quorumshift started the deployment.
@@ -103,8 +112,8 @@ def parse_rollback(details: Mapping[str, Any]) -> Deployment:
 
     ECS's ``statusReason`` says why the rollback failed, and ``rollback.reason`` only why it began.
     """
-    progress = _ROLLBACK_RESULTS.get(str(details["status"]), Progress.RUNNING)
-    failed = progress is Progress.FAILED
+    progress = _ROLLBACK_RESULTS.get(str(details["status"]), DeploymentStatus.RUNNING)
+    failed = progress is DeploymentStatus.FAILED
     return Deployment(
         id=build_rollback_id(get_deployment_id(details)),
         progress=progress,
@@ -124,13 +133,13 @@ def _normalize_stage(reported: str, traffic: Traffic | None) -> str:
     return SHIFT if between_steps else reported
 
 
-def _parse_progress(status: str, ended_by: EndedBy) -> Progress:
+def _parse_progress(status: str, ended_by: EndedBy) -> DeploymentStatus:
     """Map ECS's status to ours. An unknown status counts as running."""
     if status == _SUCCESSFUL:
-        return Progress.SUCCEEDED
+        return DeploymentStatus.SUCCEEDED
     if status.startswith("ROLLBACK_"):
-        return Progress.STOPPED if ended_by is EndedBy.REQUEST else Progress.FAILED
-    return Progress.STOPPED if status in _STOPPED_STATUSES else Progress.RUNNING
+        return DeploymentStatus.STOPPED if ended_by is EndedBy.REQUEST else DeploymentStatus.FAILED
+    return DeploymentStatus.STOPPED if status in _STOPPED_STATUSES else DeploymentStatus.RUNNING
 
 
 def _classify_end(details: Mapping[str, Any]) -> EndedBy:
@@ -235,7 +244,7 @@ class ServiceDeployments:
         try:
             self._ecs.stop_service_deployment(serviceDeploymentArn=arn, stopType="ROLLBACK")
         except ClientError as error:
-            if code(error) != _TOO_LATE_ERROR:
+            if aws_error_code(error) != _TOO_LATE_ERROR:
                 raise
 
     def active(self) -> str | None:
@@ -252,7 +261,7 @@ class ServiceDeployments:
     def of_execution(self, execution: str, since: str) -> str | None:
         """Return the ID of the deployment that this execution started, even if it has ended, or
         ``None``."""
-        execution_key = mark_for(execution, _ANY_REVISION).execution
+        execution_key = build_metadata(execution, _ANY_REVISION).execution
         matches = (
             details
             for details, mark in self._list_ours_since(since)
@@ -267,7 +276,9 @@ class ServiceDeployments:
         (``was``).
         """
         for _, mark in self._reader.list_ours(status=["SUCCESSFUL"]):
-            yield Deployed(mark.revision, mark.over, mark.irreversible, mark.was)
+            yield Deployed(
+                mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest
+            )
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """Return the latest deployment that quorumshift started after ``since``, or ``None``."""

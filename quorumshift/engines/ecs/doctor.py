@@ -9,7 +9,14 @@ from typing import Any
 
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.listeners import group_name
-from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, because, check, listed
+from quorumshift.doctor.checks import (
+    REDEPLOY,
+    Checklist,
+    PendingStacks,
+    because,
+    check,
+    join_sorted,
+)
 from quorumshift.doctor.deployment import DeploymentSetup, check_active, check_alarms, read_setup
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts
@@ -172,7 +179,9 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
     check_setup_targets(checks, "target groups of the service", facts, setup, fix)
     dropped_alarms = {*setup.alarms} - {*expected.configuration.alarms.own, *expected.names.alarms}
     if never_deployed and dropped_alarms and not setup.alarms_off:
-        problem = f"{listed(dropped_alarms)} would be removed from the service's deployment alarms"
+        problem = (
+            f"{join_sorted(dropped_alarms)} would be removed from the service's deployment alarms"
+        )
         checks.fail(
             "alarms",
             problem,
@@ -199,7 +208,7 @@ def _check_target_groups_attached(checks: Checklist, expected: Expected, facts: 
     checks.require(
         not unattached,
         name,
-        f"{listed(unattached)} isn't attached to either listener"
+        f"{join_sorted(unattached)} isn't attached to either listener"
         if unattached
         else "both target groups are attached to a listener",
         "add the target group to both listeners' default actions with weight 0 (`aws elbv2 "
@@ -223,7 +232,7 @@ def _check_hooks(
         checks.require(
             not missing_stages,
             name,
-            f"quorumshift's hooks are missing for {listed(missing_stages)}"
+            f"quorumshift's hooks are missing for {join_sorted(missing_stages)}"
             if missing_stages
             else f"{len(required)} stages",
             f"{'run `quorumshift deploy` to add them' if deployments_add_hooks else REDEPLOY}. "
@@ -235,7 +244,7 @@ def _check_hooks(
         checks.require(
             not unknown,
             "roles of its own hooks",
-            listed(unknown or roles),
+            join_sorted(unknown or roles),
             f"add these roles to adopt.hook_roles and {REDEPLOY}. Deployments keep your existing "
             "hooks, so they need permission to pass the hooks' roles",
         )

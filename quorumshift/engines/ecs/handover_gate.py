@@ -11,8 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.approval import must_go_on
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.strategy import RECONCILE, VOTE_RETURN_STAGES
 from quorumshift.domain.handover.steps import RETURNED
 from quorumshift.domain.recovery.periodic import WATCHDOG_GRACE_SECONDS
@@ -65,7 +65,9 @@ class HandoverGate:
         details = describe_hook_deployment(self.deployments, call.deployment)
         if details.creates_service:
             return HookReply(HookStatus.SUCCEEDED)
-        if details.progress is not Progress.RUNNING:  # ECS called late, and ignores the result
+        if (
+            details.progress is not DeploymentStatus.RUNNING
+        ):  # ECS called late, and ignores the result
             return HookReply(HookStatus.FAILED)
         timed_call = self._update_time_waited(call)
         if (seconds_left := self.watch_minutes * 60 - timed_call.waited) > 0:
@@ -115,7 +117,7 @@ class HandoverGate:
             alarm.firing and not details.ignores(alarm.name) for alarm in self.alarms.describe()
         )
         if is_firing and details.allows_degraded:
-            return not must_go_on(details, self.observer.observe(details.id))
+            return not is_unsafe_to_stop(details, self.observer.observe(details.id))
         return is_firing
 
     def _update_time_waited(self, call: HookCall) -> HookCall:
@@ -145,7 +147,7 @@ class HandoverGate:
         if call.is_rollback is not None:
             return call.is_rollback
         details = describe_hook_deployment(self.deployments, call.deployment)
-        return details.progress is not Progress.RUNNING
+        return details.progress is not DeploymentStatus.RUNNING
 
     def _wait_for_result(self, call: HookCall, read_result: Callable[[], bool | None]) -> HookReply:
         """Poll ``read_result``, and pass or fail the hook accordingly. If it keeps returning

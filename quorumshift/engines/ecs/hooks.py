@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.deployment.marks import read_mark
+from quorumshift.domain.deployment.metadata import parse_metadata
 from quorumshift.domain.deployment.strategy import RECONCILE
 from quorumshift.domain.errors import Transient
 from quorumshift.engines.blue_green import Hook
@@ -15,7 +15,7 @@ from quorumshift.engines.ecs.hook_call import (
     HookReply,
     HookStatus,
 )
-from quorumshift.engines.ecs.listed import MAX_MARK_AGE_SECONDS
+from quorumshift.engines.ecs.listing import MAX_MARK_AGE_SECONDS
 from quorumshift.logs import logger
 from quorumshift.names import HOOKS
 from quorumshift.usecases.hooks import HookInvocation
@@ -54,7 +54,7 @@ def _allows_degraded(hook: Hook, call: HookCall) -> bool:
     At the first hook, ECS may not show our mark anywhere else yet. The mark must be recent, because
     the service keeps it for later deployments that other tools start.
     """
-    mark = read_mark(str(call.request_details.get(DESCRIPTION_KEY, "")))
+    mark = parse_metadata(str(call.request_details.get(DESCRIPTION_KEY, "")))
     if mark is None or not mark.allows_degraded:
         return False
     return (

@@ -16,15 +16,15 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.adapters.aws.listeners import weights
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.deployment.existing_service import ExistingService, is_of_codedeploy
-from quorumshift.domain.deployment.marks import Mark, describe
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, describe
 from quorumshift.domain.deployment.strategy import RECONCILE, parse_strategy, stage_of_hook
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
-from quorumshift.engines.ecs.listed import (
+from quorumshift.engines.ecs.listing import (
     ACTIVE,
     ListedDeployments,
     LoggedDetails,
@@ -68,7 +68,7 @@ class ServiceStarter:
         task_definition: str,
         config: str,
         description: str,
-        mark: Mark,
+        mark: DeploymentMetadata,
         since: str,
         *,
         ignore_alarms: bool = False,
@@ -107,7 +107,7 @@ class ServiceStarter:
             self._ecs.update_service(**self._which, **{RAW: update})
         except ClientError as error:
             raise DeploymentRefused(
-                f"ECS could not deploy {self._which['service']}: {message(error)} ({code(error)}). "
+                f"ECS could not deploy {self._which['service']}: {aws_error_message(error)} ({aws_error_code(error)}). "
                 "Run `quorumshift doctor` to check the service"
             ) from error
         begun = sorted(self._ids(since) - earlier)
@@ -265,5 +265,5 @@ class ServiceTakeover:
         asked = self._elbv2.describe_rules
         return {
             str(rule["RuleArn"]): set(weights(rule["Actions"]))
-            for rule in every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener)
+            for rule in paginate(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener)
         }

@@ -8,7 +8,7 @@ from quorumshift.domain.deployment.existing_service import is_of_codedeploy
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.deployment.strategy import parse_strategy
 from quorumshift.domain.errors import InvalidRequest, MissingResource
-from quorumshift.engines.ecs.listed import ListedDeployments
+from quorumshift.engines.ecs.listing import ListedDeployments
 
 
 class ServiceRules:

@@ -6,7 +6,7 @@ from functools import cache, partial
 from types import MappingProxyType
 from typing import TYPE_CHECKING, cast
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 from quorumshift.engines.base import Context, Engine
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class Rolling(Engine):
     )
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         from quorumshift.engines.rolling.config import KEYS
 
         return KEYS
@@ -65,7 +65,7 @@ class Rolling(Engine):
     def discovery(self, context: Context) -> Fleet:
         from quorumshift.adapters.aws.ecs.instances import EcsInstances
         from quorumshift.guard.aws.fleet import Fleet
-        from quorumshift.guard.fitness import find_volumes
+        from quorumshift.guard.service_requirements import find_volumes
         from quorumshift.registry import server_kind
 
         settings, ecs = context.settings, context.client("ecs")

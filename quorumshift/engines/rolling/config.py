@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from quorumshift.config import adopt
-from quorumshift.config.keys import STATIC, Layout, OwnKeys, keys_of
+from quorumshift.config.keys import STATIC, ConfigExtension, Layout, keys_of
 from quorumshift.domain.handover.lock_record import MOST_MINUTES
 from quorumshift.names import Names
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 STRATEGY = "rolling"
 """The only ``deploymentConfig``."""
@@ -66,7 +66,7 @@ _UNUSED_IF_OBSERVING = {
 }
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _check(configuration: Configuration, origin: ConfigSource) -> None:
     _refuse_unused(configuration, origin, _UNUSED, _WITH_ENGINE)
     _check_deployment(configuration, origin)
     _check_cluster(configuration, origin)
@@ -80,7 +80,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
 
 
 def _refuse_unused(
-    configuration: Configuration, origin: Origin, unused: Mapping[str, str], when: str
+    configuration: Configuration, origin: ConfigSource, unused: Mapping[str, str], when: str
 ) -> None:
     """Refuse the first of these keys that differs from its default."""
     for why, patterns in unused.items():
@@ -94,7 +94,7 @@ def _refuse_unused(
                     origin.refuse(dotted, f"has no effect {when} ({why}). Remove this key")
 
 
-def _check_deployment(configuration: Configuration, origin: Origin) -> None:
+def _check_deployment(configuration: Configuration, origin: ConfigSource) -> None:
     deployment = configuration.deployment
     if deployment.deadline_minutes > LONGEST_DEADLINE:
         origin.refuse(
@@ -118,7 +118,7 @@ def _check_deployment(configuration: Configuration, origin: Origin) -> None:
             origin.refuse(f"checks[{number}].holds", f"cannot be used {_WITH_ENGINE}: {why}")
 
 
-def _check_topic(configuration: Configuration, origin: Origin) -> None:
+def _check_topic(configuration: Configuration, origin: ConfigSource) -> None:
     if topic := configuration.notifications.topic:
         _refuse_unused(configuration, origin, _UNUSED_WITH_TOPIC, "with notifications.topic")
     if topic == Names(configuration.service.name).topic:
@@ -129,7 +129,7 @@ def _check_topic(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_cluster(configuration: Configuration, origin: Origin) -> None:
+def _check_cluster(configuration: Configuration, origin: ConfigSource) -> None:
     services, named = configuration.cluster.services, configuration.given_names.service
     if services and not configuration.adopt.service:
         origin.refuse(
@@ -170,7 +170,7 @@ def _check_cluster(configuration: Configuration, origin: Origin) -> None:
         _refuse_unused(configuration, origin, _UNUSED_IF_STATIC, "with static membership")
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     exclusive={
         "cluster.services": "only the guard supports one service per node",
         "cluster.other_containers": "only the guard supports one service per node",

@@ -4,7 +4,7 @@ cluster."""
 from __future__ import annotations
 
 from quorumshift import registry
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.config.keys import STATIC
@@ -16,20 +16,20 @@ from quorumshift.doctor.checks import (
     PendingStacks,
     because,
     check,
-    listed,
+    join_sorted,
     numbers,
 )
 from quorumshift.doctor.deployment import check_active, check_named_alarms, read_active
 from quorumshift.doctor.expected import EngineNeeds, Expected
-from quorumshift.doctor.pasting import account_setting, service_update
+from quorumshift.doctor.fix_snippets import account_setting, service_update
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import check_healthy, read_observation
 from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.data import table
 from quorumshift.domain.maintenance.plan import DUE, RECENT_SECONDS, DuePlan
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
-from quorumshift.guard.fitness import (
+from quorumshift.domain.serialization import get_mapping
+from quorumshift.guard.service_requirements import (
     CONTROLLER,
     NETWORK_MODE,
     controller_fix,
@@ -125,8 +125,8 @@ def check_circuit_breaker(
     if not (keeps_data(definition.described) or (one_way and one_way.external_data)):
         return
     converts = settings.irreversible or (one_way and one_way.at_first_start)
-    deployments = table(service.described, "deploymentConfiguration")
-    triggers = (table(deployments, key) for key in ("deploymentCircuitBreaker", "alarms"))
+    deployments = get_mapping(service.described, "deploymentConfiguration")
+    triggers = (get_mapping(deployments, key) for key in ("deploymentCircuitBreaker", "alarms"))
     rolls_back = any(trigger.get("enable") and trigger.get("rollback") for trigger in triggers)
     if settings.membership == STATIC and converts and rolls_back:
         checks.warn(
@@ -140,7 +140,9 @@ def check_circuit_breaker(
 @query("ecs:ListAccountSettings")
 def read_retirement_wait(aws: Aws) -> str | None:
     """Read how many days AWS waits between its notice and the retirement of Fargate tasks."""
-    found = every(aws("ecs").list_account_settings, "settings", name=_WAIT, effectiveSettings=True)
+    found = paginate(
+        aws("ecs").list_account_settings, "settings", name=_WAIT, effectiveSettings=True
+    )
     return next((str(one["value"]) for one in found), None)
 
 
@@ -220,7 +222,7 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
                 f"if the server isn't listening on that port, {fix}",
             )
         elif port not in mapped and not uses_peer_port:
-            images = listed(one.image for one in definition.containers if one.ports)
+            images = join_sorted(one.image for one in definition.containers if one.ports)
             seen_there = (
                 f"the port mappings for {images} ({numbers(sorted(mapped)[:10])}) don't include "
                 f"{kind} port {port}"
@@ -261,11 +263,11 @@ def check_members(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
         for node in seen.cluster.voters
         if not (node.task or node.stopping) and (node.report or surplus)
     ]
-    services = listed(expected.configuration.ecs_services)
+    services = join_sorted(expected.configuration.ecs_services)
     checks.require(
         not strangers,
         "members",
-        f"found voters running outside {services}: {listed(strangers)}"
+        f"found voters running outside {services}: {join_sorted(strangers)}"
         if strangers
         else f"all voters run in {services}",
         "add the voter's ECS service to cluster.services, or remove the member. The guard can "

@@ -18,9 +18,9 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.data import to_json
 from quorumshift.domain.logged_action import LoggedAction
-from quorumshift.domain.text import page
+from quorumshift.domain.serialization import to_json
+from quorumshift.domain.text import escape_control_characters
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.actions import (
     Abandon,
@@ -46,7 +46,7 @@ class _Printer(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         with contextlib.suppress(OSError, ValueError):
-            print(page(record.getMessage()))
+            print(escape_control_characters(record.getMessage()))
 
 
 OF_COMMANDS = logging.getLogger("quorumshift.actions.command")

@@ -9,13 +9,13 @@ from functools import reduce
 from quorumshift.adapters.aws.table import NoTable
 from quorumshift.config.settings import Settings, guard_table
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.gaps import Gap, cannot_observe
+from quorumshift.domain.recovery.gaps import ProtectionGap, cannot_observe
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.alerts import (
-    Kind,
+    AlertKind,
     Logged,
+    OpenAlert,
     Severity,
-    Trouble,
     after_all_clear,
     after_report,
     classify,
@@ -41,16 +41,16 @@ def send(action: Publish, guard: str, topic: Topic, store: Store) -> None:
     if is_over:
         _forget(kind, store)
     elif kind.all_clear:
-        _remember(Trouble(kind.event, store.clock.now(), severity is Severity.CRITICAL), store)
+        _remember(OpenAlert(kind.event, store.clock.now(), severity is Severity.CRITICAL), store)
 
 
-def open_troubles(store: Store) -> tuple[Trouble, ...]:
+def open_troubles(store: Store) -> tuple[OpenAlert, ...]:
     """Read the troubles that have had no all-clear. Raises ``Transient``."""
     stored = tuple(store.named(Journal.TROUBLES).newest_first())
     return reduce(after_report, _logged(store), stored)
 
 
-def gap_of_error(error: Exception, settings: Settings) -> Gap:
+def gap_of_error(error: Exception, settings: Settings) -> ProtectionGap:
     """Return the gap of a guard that fails with this error. CloudFormation does not notice that a
     table was deleted, so ``install`` would not bring it back."""
     gap = cannot_observe(str(error))
@@ -71,7 +71,7 @@ def gap_of_error(error: Exception, settings: Settings) -> Gap:
     return replace(gap, cause=f"The guard's DynamoDB table is missing, so {effect}", fix=fix)
 
 
-def _has_only_warned(kind: Kind, store: Store) -> bool:
+def _has_only_warned(kind: AlertKind, store: Store) -> bool:
     """Whether the trouble is known to have paged nobody. Then its all-clear does not either."""
     with contextlib.suppress(Transient):
         troubles = open_troubles(store)
@@ -79,7 +79,7 @@ def _has_only_warned(kind: Kind, store: Store) -> bool:
     return False
 
 
-def _remember(trouble: Trouble, store: Store) -> None:
+def _remember(trouble: OpenAlert, store: Store) -> None:
     """Store that a trouble was reported. The table itself may be the trouble."""
     try:
         store.named(Journal.TROUBLES).change(lambda known: after_report(known, trouble))
@@ -87,7 +87,7 @@ def _remember(trouble: Trouble, store: Store) -> None:
         _log(after_report(_logged(store), trouble), store)
 
 
-def _forget(kind: Kind, store: Store) -> None:
+def _forget(kind: AlertKind, store: Store) -> None:
     """Forget that a trouble was reported. If that fails, its all-clear is repeated."""
     with contextlib.suppress(Transient):
         store.sent.causes.change(
@@ -99,7 +99,7 @@ def _forget(kind: Kind, store: Store) -> None:
         _log(left, store)
 
 
-def _logged(store: Store) -> tuple[Trouble, ...]:
+def _logged(store: Store) -> tuple[OpenAlert, ...]:
     """Read the open troubles in the log, as far as that answers."""
     lines = [Logged()]
     stream = store.stream(Logged, Journal.TROUBLES.value)
@@ -107,5 +107,5 @@ def _logged(store: Store) -> tuple[Trouble, ...]:
     return lines[-1].troubles
 
 
-def _log(troubles: tuple[Trouble, ...], store: Store) -> None:
+def _log(troubles: tuple[OpenAlert, ...], store: Store) -> None:
     store.audit(lambda: store.stream(Logged, Journal.TROUBLES.value).write(Logged(troubles)))

@@ -12,7 +12,13 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of, described
-from quorumshift.adapters.aws.client import chunks, code, every, message, missing_action
+from quorumshift.adapters.aws.client import (
+    aws_error_code,
+    aws_error_message,
+    chunks,
+    missing_action,
+    paginate,
+)
 from quorumshift.adapters.aws.ecs.instances import has_static_port
 from quorumshift.adapters.aws.ecs.service import (
     EcsService,
@@ -28,7 +34,7 @@ from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.errors import ChangeRefused, DeploymentRefused, MissingResource, Transient
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws import images
-from quorumshift.guard.model.services import RanTask, ServiceState, ServiceTasks, Target
+from quorumshift.guard.model.services import EcsDeploymentRef, RanTask, ServiceState, ServiceTasks
 from quorumshift.guard.model.versions import Version
 from quorumshift.ports.raft import RaftControl
 from quorumshift.ports.system import Clock
@@ -203,7 +209,7 @@ class Fleet:
                 version = images.planned(revision, definition, self._containers)
                 self._settings[revision] = images.named_settings(definition)
             except ClientError as error:
-                if code(error) not in _NO_SUCH_REVISION:
+                if aws_error_code(error) not in _NO_SUCH_REVISION:
                     raise
                 version = Version(revision)
             self._planned[revision] = version
@@ -330,7 +336,7 @@ class Fleet:
 
     def deploy(
         self, service: str, revision: str, changes: Mapping[str, Any] | None = None
-    ) -> Target:
+    ) -> EcsDeploymentRef:
         """Start a deployment of one service. ``changes``: further parameters of UpdateService.
         Raises ``DeploymentRefused``."""
         try:
@@ -344,7 +350,7 @@ class Fleet:
         except ClientError as error:
             raise DeploymentRefused(
                 f"ECS rejected the deployment of {revision.rpartition('/')[2]} to service "
-                f"{service}: {message(error)}{_END_ONE if TOO_MANY in message(error) else ''}"
+                f"{service}: {aws_error_message(error)}{_END_ONE if TOO_MANY in aws_error_message(error) else ''}"
             ) from error
         primary = ServiceState(answer["service"]).primary
         if primary.revision != revision:
@@ -360,7 +366,7 @@ class Fleet:
             if missing_action(error):
                 raise
             raise ChangeRefused(
-                f"ECS rejected tag {next(iter(tags))} on {service.name}: {message(error)}"
+                f"ECS rejected tag {next(iter(tags))} on {service.name}: {aws_error_message(error)}"
             ) from error
 
     def untag(self, service: ServiceState, keys: Sequence[str]) -> None:
@@ -373,13 +379,16 @@ class Fleet:
         listing = self._ecs.list_service_deployments
         running = ["PENDING", "IN_PROGRESS"]
         try:
-            deployments = list(every(listing, "serviceDeployments", status=running, **which))
+            deployments = list(paginate(listing, "serviceDeployments", status=running, **which))
             for deployment in deployments:
                 self._ecs.stop_service_deployment(
                     serviceDeploymentArn=deployment["serviceDeploymentArn"], stopType="ROLLBACK"
                 )
         except ClientError as error:  # it has ended, or ECS cannot do that for this service
-            print(one_line(f"ECS could not roll back {service}: {message(error)}"), file=sys.stderr)
+            print(
+                one_line(f"ECS could not roll back {service}: {aws_error_message(error)}"),
+                file=sys.stderr,
+            )
             return False
         return bool(deployments)
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.request.images import (
     as_pulled,
@@ -25,8 +25,8 @@ from quorumshift.domain.request.images import (
     with_tag,
 )
 from quorumshift.domain.request.provenance import PIN_LABEL
-from quorumshift.guard.fitness import keeps_data
 from quorumshift.guard.model.versions import Image, Version, Versions, fingerprint
+from quorumshift.guard.service_requirements import keeps_data
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
@@ -203,7 +203,7 @@ class Pinner:
                 registryId=registry.account, repositoryName=asked.name, imageIds=[which]
             )["imageDetails"]
         except ClientError as error:
-            return "" if code(error) in _NOT_THERE else None
+            return "" if aws_error_code(error) in _NOT_THERE else None
         except (BotoCoreError, InvalidRequest, Transient):
             return None
         usable = (

@@ -9,21 +9,23 @@ from __future__ import annotations
 from itertools import islice
 
 from quorumshift.guard.aws.store import Store
-from quorumshift.guard.decisions import older
+from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import LAG_SECONDS, Record
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord
 
 _RECENT_SECONDS = 1500.0
 """How far back the log is read: two runs of the periodic reconciler, and some time to spare."""
 
 
-def has_stopped(store: Store, record: Record) -> bool:
+def has_stopped(store: Store, record: DeploymentRecord) -> bool:
     """Whether its ``stop`` has asked to roll this deployment back."""
     began = min((target.at for target in record.targets.values()), default=record.began)
     since = max(began - LAG_SECONDS, store.clock.now() - _RECENT_SECONDS)
-    lines: list[Record] = []
-    store.audit(lambda: lines.extend(store.stream(Record, "deployments").newest_first(since)))
-    return any(older.stops(line, record) for line in lines)
+    lines: list[DeploymentRecord] = []
+    store.audit(
+        lambda: lines.extend(store.stream(DeploymentRecord, "deployments").newest_first(since))
+    )
+    return any(legacy_records.stops(line, record) for line in lines)
 
 
 def has_accepted_cluster(store: Store) -> bool:

@@ -14,10 +14,10 @@ from quorumshift.adapters.aws.streams import Stream
 from quorumshift.adapters.aws.table import NoTable, TableDenied
 from quorumshift.domain.errors import Transient
 from quorumshift.guard.aws.store import STATE, Store
-from quorumshift.guard.decisions import older
+from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity, Journal
-from quorumshift.guard.model.record import Record
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.record import DeploymentRecord
+from quorumshift.guard.model.state import GuardState
 
 
 class OlderStore:
@@ -33,7 +33,7 @@ class OlderStore:
         self.sent = store.sent.log
         self.identity = store.stream(Identity, Journal.IDENTITY.value)
         self._store = store
-        self._records = store.stream(Record, "deployments")
+        self._records = store.stream(DeploymentRecord, "deployments")
 
     def journal(self, kind: type[Any], name: str, *, most: int) -> Stream[Any]:
         """Return the stream of this name, which keeps all values."""
@@ -43,24 +43,26 @@ class OlderStore:
         """Return the stream of one of the guard's own journals."""
         return self.stream(self._store.named(journal).kind, journal.value)
 
-    def load(self, *, migrates: bool = False) -> State:
+    def load(self, *, migrates: bool = False) -> GuardState:
         """Return the state that the records in the log mean."""
-        return older.state_of(list(self.records(State())))
+        return legacy_records.state_of(list(self.records(GuardState())))
 
-    def save(self, old: State, new: State) -> bool:
+    def save(self, old: GuardState, new: GuardState) -> bool:
         """Log the record if it has changed. Nothing else of the state is kept."""
-        line = new.record and older.as_logged(new.record)
-        if line and line != (old.record and older.as_logged(old.record)):
+        line = new.record and legacy_records.as_logged(new.record)
+        if line and line != (old.record and legacy_records.as_logged(old.record)):
             self._records.write(line)
         return True
 
-    def records(self, state: State) -> Iterator[Record]:
+    def records(self, state: GuardState) -> Iterator[DeploymentRecord]:
         """Read all deployments, the one that began last first."""
-        return older.newest_first(self._records.pages())
+        return legacy_records.newest_first(self._records.pages())
 
-    def archived(self, deployment: str) -> Record | None:
+    def archived(self, deployment: str) -> DeploymentRecord | None:
         """Read the record with this id."""
-        return next((record for record in self.records(State()) if record.id == deployment), None)
+        return next(
+            (record for record in self.records(GuardState()) if record.id == deployment), None
+        )
 
 
 def for_command(store: Store, predates_table: Callable[[], bool]) -> Store:

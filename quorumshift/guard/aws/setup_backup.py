@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,16 +20,16 @@ class SetupBackup:
     """The parts of the state that describe service settings."""
 
     setups: Mapping[str, str] = field(default_factory=dict)
-    """A copy of ``State.setups``."""
+    """A copy of ``GuardState.setups``."""
     fingerprints: Mapping[str, str] = field(default_factory=dict)
     """``Version.setup`` for each ECS deployment ID."""
 
     @classmethod
-    def of(cls, state: State) -> SetupBackup:
+    def of(cls, state: GuardState) -> SetupBackup:
         """Collect the settings of every version in the state."""
         stored = [entry.versions for entry in filter(None, (state.rejected, *state.earlier))]
         if state.record:
-            stored += [state.record.tried, state.record.versions]
+            stored += [state.record.target_versions, state.record.versions]
         fingerprints = {
             version.deployment: version.setup
             for versions in (*stored, state.good)

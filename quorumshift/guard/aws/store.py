@@ -39,19 +39,19 @@ from typing import Any, Generic, TypeVar
 
 from quorumshift.adapters.aws.logs import EvidenceLog, SentMessageLog
 from quorumshift.adapters.aws.streams import Stream
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.progress import HookResult, answers_that_count
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.maintenance.notices import KEPT_SECONDS, MOST_NOTICES, NOTICES, Retirement
 from quorumshift.domain.maintenance.plan import DuePlan
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws.setup_backup import SetupBackup
-from quorumshift.guard.decisions import older
-from quorumshift.guard.model.alerts import Trouble
-from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, Told
-from quorumshift.guard.model.record import Record
-from quorumshift.guard.model.sightings import Sightings
-from quorumshift.guard.model.state import Migration, State
+from quorumshift.guard.decisions import legacy_records
+from quorumshift.guard.model.alerts import OpenAlert
+from quorumshift.guard.model.journals import Backup, Identity, Journal, Reported, SentAlert
+from quorumshift.guard.model.observe_only_state import ObserveOnlyState
+from quorumshift.guard.model.record import DeploymentRecord
+from quorumshift.guard.model.state import GuardState, Migration
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.ports.system import Clock, Table
 
@@ -68,16 +68,16 @@ _NO_LOG_SECONDS = 60.0
 _JOURNALS: dict[Journal, tuple[type, int, bool]] = {
     Journal.IDENTITY: (Identity, 1, True),
     Journal.BACKUP: (Backup, 1, False),
-    Journal.NO_BACKUP: (Told, 1, False),
+    Journal.NO_BACKUP: (SentAlert, 1, False),
     Journal.DONE: (str, 1, True),
     Journal.EMPTIED: (float, 1, False),
     Journal.TURN: (float, 2, False),
     Journal.DUE: (DuePlan, 1, True),
     Journal.HEALTH: (Reported, 1, False),
-    Journal.OUTAGES: (Told, _MOST_VALUES, False),
-    Journal.GAPS: (Told, _MOST_VALUES, False),
-    Journal.TROUBLES: (Trouble, _MOST_VALUES, False),
-    Journal.SIGHTINGS: (Sightings, 1, False),
+    Journal.OUTAGES: (SentAlert, _MOST_VALUES, False),
+    Journal.GAPS: (SentAlert, _MOST_VALUES, False),
+    Journal.TROUBLES: (OpenAlert, _MOST_VALUES, False),
+    Journal.SIGHTINGS: (ObserveOnlyState, 1, False),
     Journal.UNLOCKS: (Unlock, _MOST_VALUES, True),
 }
 """The type of a journal's values, how many it keeps, and whether the evidence log gets them too."""
@@ -94,7 +94,7 @@ class Store:
         self._logs = logs
         self._group = group
         self._audits_from = 0.0
-        self._records = self.stream(Record, "deployments")
+        self._records = self.stream(DeploymentRecord, "deployments")
         self.identity: StoredJournal[Identity] = self.named(Journal.IDENTITY)
         self.notices = self.journal(Retirement, NOTICES, most=MOST_NOTICES)
         self.evidence = StoredEvidence(self, EvidenceLog(logs, group, clock))
@@ -132,17 +132,17 @@ class Store:
 
     # The state
 
-    def load(self, *, migrates: bool = False) -> State:
+    def load(self, *, migrates: bool = False) -> GuardState:
         """Read the state. ``migrates``: first take in what an earlier release has stored, which
         needs the right to write. Raises ``Transient``."""
         item = self.table.get(STATE)
-        state = replace(self._parse(item.text), serial=item.serial) if item.text else State()
+        state = replace(self._parse(item.text), serial=item.serial) if item.text else GuardState()
         if migrates and (state.migration or not state.serial):
             self.save(state, self._migrated(state))
             return self.load()
         return state
 
-    def _parse(self, text: str) -> State:
+    def _parse(self, text: str) -> GuardState:
         """Parse the ``state`` item, restoring the service settings if 0.4.0 wrote it last."""
         state, has_setups = _parse_state(text)
         if not has_setups and (backup := self.table.get(_SETUPS).text):
@@ -151,16 +151,16 @@ class Store:
 
     def begin(self) -> None:
         """Write an empty state unless there is one, so that nothing is taken in from the log."""
-        self.save(State(), State())
+        self.save(GuardState(), GuardState())
 
-    def save(self, old: State, new: State) -> bool:
+    def save(self, old: GuardState, new: GuardState) -> bool:
         """Write ``new`` if ``old`` is still stored; returns whether. Raises ``Transient``."""
         old_record = old.record
         record = new.record
         if new == old and old.serial:
             return True
         if old_record and record and old_record.id != record.id:
-            self._archive(older.ended(old_record, record.id))
+            self._archive(legacy_records.ended(old_record, record.id))
         if (backup := SetupBackup.of(new)) != SetupBackup.of(old):
             self.table.put(_SETUPS, json.dumps(to_json(backup)), over=None)
         if not self.table.put(STATE, json.dumps(to_json(new)), over=old.serial):
@@ -169,24 +169,24 @@ class Store:
             self.audit(lambda: self._records.write(record))
         return True
 
-    def records(self, state: State) -> Iterator[Record]:
+    def records(self, state: GuardState) -> Iterator[DeploymentRecord]:
         """Yield all deployments, the one that began last first."""
         record = state.record
         while record:
             yield record
             record = self.archived(record.after) if record.after else None
 
-    def archived(self, deployment: str) -> Record | None:
+    def archived(self, deployment: str) -> DeploymentRecord | None:
         """Return the record with this id, unless it is the newest."""
         text = self.table.get(f"record/{deployment}").text
-        return from_json(Record, json.loads(text)) if text else None
+        return from_json(DeploymentRecord, json.loads(text)) if text else None
 
-    def _archive(self, record: Record) -> None:
+    def _archive(self, record: DeploymentRecord) -> None:
         self.table.put(f"record/{record.id}", json.dumps(to_json(record)), over=None)
 
     # From the log to the table
 
-    def _migrated(self, state: State) -> State:
+    def _migrated(self, state: GuardState) -> GuardState:
         """Return the state with what an earlier release has written to the log."""
         if state.migration is None:
             return self._import_log(state)
@@ -195,29 +195,29 @@ class Store:
         since = migration.until - 2 * _MIGRATION_SECONDS
         try:
             self._import_notices(since)
-            state = older.caught_up(state, self._records.newest_first(since))
+            state = legacy_records.caught_up(state, self._records.newest_first(since))
         except Transient:  # the log must not hold up a rollback
             return state
         return replace(state, migration=None) if now >= migration.until else state
 
-    def _import_log(self, state: State) -> State:
+    def _import_log(self, state: GuardState) -> GuardState:
         """Copy an earlier release's log into the table, and return the state that it means. Each
         step may run twice, and the state comes last."""
         now = self.clock.now()
-        records = list(older.newest_first(self._records.pages()))
+        records = list(legacy_records.newest_first(self._records.pages()))
         identity = self.stream(Identity, "identity").read()
         notices = self._import_notices(now - KEPT_SECONDS)
         if not (records or identity or notices or self.stream(str, "health").exists()):
             return state
-        for record in older.linked(records)[1:]:
+        for record in legacy_records.linked(records)[1:]:
             self._archive(record)
         if records and not records[0].is_finished:
             done = tuple(islice(self.stream(str, "done").newest_first(records[0].began), 1))
             self.named(Journal.DONE).change(lambda known: known or done)
         if identity and not self.identity.read():
             self.identity.change(lambda _: (identity,))
-        migration = Migration(now + _MIGRATION_SECONDS, older.fingerprint_of(records[:1]))
-        return replace(older.state_of(records), migration=migration)
+        migration = Migration(now + _MIGRATION_SECONDS, legacy_records.fingerprint_of(records[:1]))
+        return replace(legacy_records.state_of(records), migration=migration)
 
     def _import_notices(self, since: float) -> bool:
         """Copy AWS's notices from the log. Returns whether there were any."""
@@ -230,11 +230,11 @@ class Store:
 
 
 @functools.lru_cache(1)  # a poll reads the same state again and again
-def _parse_state(text: str) -> tuple[State, bool]:
+def _parse_state(text: str) -> tuple[GuardState, bool]:
     """Return the state, and whether the item has a ``setups`` key."""
     try:
         stored = json.loads(text)
-        return from_json(State, stored), "setups" in stored
+        return from_json(GuardState, stored), "setups" in stored
     except ValueError as error:
         raise Transient(
             f"cannot parse item {STATE} in the guard's DynamoDB table ({str(error)[:200]}). "

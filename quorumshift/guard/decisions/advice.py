@@ -15,22 +15,22 @@ from quorumshift.domain.cluster.observation import Node, quorum
 from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, Gap
-from quorumshift.domain.recovery.lone_restart import PAGE
+from quorumshift.domain.recovery.gaps import QUORUM_LOST, ProtectionGap
+from quorumshift.domain.recovery.quorum_recovery import PAGE
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.absences import crashing, lacking_tasks
 from quorumshift.guard.decisions.outage import (
     Outage,
-    is_echo,
     known_broken,
+    may_be_cluster_wide_unreadiness,
     outage,
     says_leaderless,
 )
 from quorumshift.guard.decisions.watch import dismissed
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.record import Record, Status
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import ServiceTasks, as_nodes, select
 from quorumshift.guard.model.state import Watch
 
@@ -44,9 +44,9 @@ _STARTS_SECONDS = 240.0
 """If a new task has not answered by then, the operator should look whether it ever will."""
 
 
-def next_step(observation: Observation, limits: Limits) -> str:
+def next_step(observation: Observation, limits: GuardSettings) -> str:
     """Return the most urgent thing to do, as a clause; empty: nothing, or to end a hold."""
-    if urgent := before_all(observation, limits):
+    if urgent := find_urgent_advice(observation, limits):
         return urgent
     if on_hold(observation):
         return ""
@@ -69,8 +69,10 @@ def next_step(observation: Observation, limits: Limits) -> str:
             f"updated yet. Check the logs, then deploy a fix or this version to {names[0]} first. "
             f"If a restart on the old version is enough, use `replace {names[0]}`"
         )
-    is_unsure = watch and is_echo(observation.facts.observation)  # a second node may keep crashing
-    if not is_unsure and (nodes := hung(observation, limits)):
+    is_unsure = watch and may_be_cluster_wide_unreadiness(
+        observation.facts.observation
+    )  # a second node may keep crashing
+    if not is_unsure and (nodes := find_hung_nodes(observation, limits)):
         return first + _advice_to_replace(nodes[0], observation)
     if current_outage := outage_of(observation, limits):
         return _advice_without_command(current_outage, observation)
@@ -78,7 +80,7 @@ def next_step(observation: Observation, limits: Limits) -> str:
         record
         and record.lacks_snapshot
         and not record.snapshot_is_old
-        and record.status is Status.RUNNING
+        and record.status is RecordStatus.RUNNING
         and observation.outdated
     ):
         return WITHOUT_SNAPSHOT
@@ -91,7 +93,7 @@ def next_step(observation: Observation, limits: Limits) -> str:
     )
 
 
-def unreachable_despite_quorum(observation: Observation, limits: Limits) -> list[str]:
+def unreachable_despite_quorum(observation: Observation, limits: GuardSettings) -> list[str]:
     """Return the unreachable nodes that keep the guard from verifying a working cluster's leader.
     They include the leader or part of its majority, so at least one of them must be healthy."""
     facts = observation.facts
@@ -104,26 +106,26 @@ def unreachable_despite_quorum(observation: Observation, limits: Limits) -> list
     )
 
 
-def _broken_and_not_reached(observation: Observation, limits: Limits) -> list[str]:
+def _broken_and_not_reached(observation: Observation, limits: GuardSettings) -> list[str]:
     """Return the broken services that a serial tool won't update, because it is waiting for a
     healthy node that the cluster can't spare."""
     record = observation.record
     reached = _judged_services(observation)
     is_waiting = any(service.outdated for service in observation.tasks_in(reached))
-    if not (record and record.foreign and is_waiting) or outage_of(observation, limits):
+    if not (record and record.started_externally and is_waiting) or outage_of(observation, limits):
         return []
-    hanging = {_node_name(node, observation) for node in hung(observation, limits)}
+    hanging = {_node_name(node, observation) for node in find_hung_nodes(observation, limits)}
     return sorted({*hanging, *crashing(observation)} - {*reached})
 
 
-def _advice_while_unlocked(observation: Observation, limits: Limits) -> str:
+def _advice_while_unlocked(observation: Observation, limits: GuardSettings) -> str:
     """Return how the unlock ends, after the part of an outage that it does not cover."""
     advice = "when you are done, run `quorumshift resume`"
     current_outage = outage_of(observation, limits)
     locked = {
         _node_name(node, observation)
         for node in observation.nodes
-        if is_ours(node, observation.at) and not node.report
+        if has_our_lock(node, observation.at) and not node.report
     }
     if current_outage and locked:
         return (
@@ -155,13 +157,13 @@ def _after_failure(advice: str, watch: Watch) -> str:
     return f"{advice}. Shortly after deployment {watch.deployment}, {failure}"
 
 
-def what_to_do(observation: Observation, limits: Limits) -> str:
+def what_to_do(observation: Observation, limits: GuardSettings) -> str:
     """Return the next step, or else how the hold ends; empty: nothing."""
     held = on_hold(observation)
-    return next_step(observation, limits) or (held.ways_out() if held else "")
+    return next_step(observation, limits) or (held.explain_hold_options() if held else "")
 
 
-def _advice_if_never_spare(observation: Observation, limits: Limits) -> str:
+def _advice_if_never_spare(observation: Observation, limits: GuardSettings) -> str:
     """Return the advice for a declared cluster that keeps refusing to spare a node. A no of
     ``spare`` may be about a slow recovery, or about a new node that only seems ready."""
     record = observation.record
@@ -182,7 +184,7 @@ def _advice_if_never_spare(observation: Observation, limits: Limits) -> str:
     )
 
 
-def _advice_if_rollback_is_blocked(observation: Observation, limits: Limits) -> str:
+def _advice_if_rollback_is_blocked(observation: Observation, limits: GuardSettings) -> str:
     """Return the advice for a rollback whose nodes the server refuses to spare. A cluster-wide
     check never passes if the bad node is what fails it. The others must be ready, and the node's
     data must be on a volume."""
@@ -210,7 +212,7 @@ def _advice_if_rollback_is_blocked(observation: Observation, limits: Limits) -> 
     return ""
 
 
-def before_all(observation: Observation, limits: Limits) -> str:
+def find_urgent_advice(observation: Observation, limits: GuardSettings) -> str:
     """Return what comes even before the end of a hold; empty: nothing does."""
     cluster = observation.facts.observation
     current_outage = outage_of(observation, limits)
@@ -307,12 +309,15 @@ def _next_guess(observation: Observation) -> str:
     has_started = (
         all(node.report for node in cluster.nodes) and len(cluster.nodes) >= cluster.desired
     )
-    if not (is_echo(cluster) and has_started) or observation.facts.health.healthy:
+    if (
+        not (may_be_cluster_wide_unreadiness(cluster) and has_started)
+        or observation.facts.health.healthy
+    ):
         return ""
     lasting = {service.name for service in observation.services if service.version.keeps_data}
     outdated = {task for service in observation.tasks_in(lasting) for task in service.outdated}
     due = observation.nodes_of(outdated)
-    if not due or not all(is_ours(node, cluster.at) for node in due):
+    if not due or not all(has_our_lock(node, cluster.at) for node in due):
         return ""  # the unlocked task has yet to stop
     return min(_node_name(node, observation) for node in due)
 
@@ -343,7 +348,7 @@ def _nodes_to_unlock(current_outage: Outage, observation: Observation) -> list[s
     return [name for name in going if name not in answering] or going[:1]
 
 
-def if_held(observation: Observation, limits: Limits) -> str:
+def if_held(observation: Observation, limits: GuardSettings) -> str:
     """Return what replaces the end of a hold as advice: to go back does not help old nodes, nor
     a service whose way back ECS has given up."""
     if names := _given_up_services(observation):
@@ -353,7 +358,7 @@ def if_held(observation: Observation, limits: Limits) -> str:
     if not current_outage and (
         nodes := [
             node
-            for node in hung(observation, limits)
+            for node in find_hung_nodes(observation, limits)
             if node.task in _tasks_taken_back(observation)
         ]
     ):
@@ -446,11 +451,11 @@ def _outlasts_rollback(current_outage: Outage, observation: Observation) -> bool
         if service.name in current_outage.waiting
     )
     rescued = all(service.tasks & broken for service in waiting)
-    rolls_back = observation.record and observation.record.status is Status.ROLLING_BACK
+    rolls_back = observation.record and observation.record.status is RecordStatus.ROLLING_BACK
     return bool(rolls_back and rescued and current_outage.of_current_nodes)
 
 
-def on_hold(observation: Observation) -> Record | None:
+def on_hold(observation: Observation) -> DeploymentRecord | None:
     """Return the held deployment, unless its version has become the good one meanwhile."""
     record = observation.record
     services = observation.services
@@ -458,14 +463,14 @@ def on_hold(observation: Observation) -> Record | None:
     return record if unproven else observation.held
 
 
-def outage_of(observation: Observation, limits: Limits) -> Outage | None:
+def outage_of(observation: Observation, limits: GuardSettings) -> Outage | None:
     """Return the outage of a static cluster."""
     if limits.managed or observation.missing:
         return None
     return outage(observation.facts.observation, _marked_tasks(observation))
 
 
-def is_down(observation: Observation, limits: Limits) -> bool:
+def is_down(observation: Observation, limits: GuardSettings) -> bool:
     """Whether so many nodes fail that the rules release none."""
     cluster = observation.facts.observation
     if not limits.managed:
@@ -474,7 +479,7 @@ def is_down(observation: Observation, limits: Limits) -> bool:
     return bool(find_lost_quorum(cluster) or none_answers) and not cluster.unsupported
 
 
-def why_no_quorum(observation: Observation, limits: Limits) -> str:
+def why_no_quorum(observation: Observation, limits: GuardSettings) -> str:
     """Say which nodes cost the quorum; empty: it is not known to be lost."""
     if current_outage := outage_of(observation, limits):
         return f"Quorum lost: {current_outage.text()}" if current_outage.leaderless else ""
@@ -485,16 +490,16 @@ def why_no_quorum(observation: Observation, limits: Limits) -> str:
     return f"Quorum lost: {and_list(unreachable)} did not respond."
 
 
-def takes_a_fix(observation: Observation, limits: Limits) -> bool:
+def takes_a_fix(observation: Observation, limits: GuardSettings) -> bool:
     """Whether a deployment may begin although the cluster is not healthy. Nodes that only we do
     not reach must be locked, or ECS would stop them all at once."""
     cluster = observation.facts.observation
     current_outage = outage_of(observation, limits)
-    locked = all(is_ours(node, cluster.at) for node in cluster.nodes if node.task)
+    locked = all(has_our_lock(node, cluster.at) for node in cluster.nodes if node.task)
     return bool(observation.unlock or (current_outage and (current_outage.leaderless or locked)))
 
 
-def hung(observation: Observation, limits: Limits) -> list[Node]:
+def find_hung_nodes(observation: Observation, limits: GuardSettings) -> list[Node]:
     """Return the nodes that hang or are cut off, whose task may be stopped at once, and which the
     guard does not replace itself. None is starting: it has answered and has our lock, or has run
     for twice as long as a node may take."""
@@ -502,7 +507,7 @@ def hung(observation: Observation, limits: Limits) -> list[Node]:
     cluster = observation.facts.observation
     if outage_of(observation, limits):
         spare = [node for node in known_broken(cluster, observation.services) if not node.report]
-    elif is_echo(cluster):
+    elif may_be_cluster_wide_unreadiness(cluster):
         spare = [node for node in cluster.nodes if not node.report]
     elif facts.known and not cluster.unsupported:
         needed = cluster.desired - 1 if cluster.declared else quorum(len(cluster.voters))
@@ -518,7 +523,7 @@ def hung(observation: Observation, limits: Limits) -> list[Node]:
         if service.may_retire and service.name not in _judged_services(observation)
     )
     current = {task for service in kept for task in service.current}
-    old = {node.task for node in spare if is_ours(node, cluster.at)} | _tasks_taken_back(
+    old = {node.task for node in spare if has_our_lock(node, cluster.at)} | _tasks_taken_back(
         observation
     )
     since = observation.at - 2 * limits.node_seconds
@@ -534,17 +539,17 @@ def hung(observation: Observation, limits: Limits) -> list[Node]:
 def _takes_part(node: Node, *, declared: bool) -> bool:
     """Whether a node knows a leader or, if declared, is ready."""
     report = node.report
-    return bool(report and (not report.complaint if declared else report.leader))
+    return bool(report and (not report.unhealthy_reason if declared else report.leader))
 
 
-def with_advice(gap: Gap, advice: str) -> Gap:
+def with_advice(gap: ProtectionGap, advice: str) -> ProtectionGap:
     """Return a gap with the advice that fits the guard: ``recover`` may refuse."""
     if gap.code != QUORUM_LOST:
         return gap
     return replace(gap, fix=advice or READ_LOGS)
 
 
-def _advice_to_recover(lost: LostQuorum, limits: Limits) -> str:
+def _advice_to_recover(lost: LostQuorum, limits: GuardSettings) -> str:
     """Return the advice for a managed cluster that has lost its quorum."""
     if lost.may_come_back:
         unreachable = [node.address for node in lost.unreachable]
@@ -598,12 +603,12 @@ def _starting_services(observation: Observation) -> list[str]:
     """Return the services whose new task has never answered."""
     cluster = observation.facts.observation
     unreachable = {
-        node.task for node in cluster.nodes if not (node.report or is_ours(node, cluster.at))
+        node.task for node in cluster.nodes if not (node.report or has_our_lock(node, cluster.at))
     }
     return [service.name for service in observation.tasks if service.current & unreachable]
 
 
-def _open_or_held_record(observation: Observation) -> Record | None:
+def _open_or_held_record(observation: Observation) -> DeploymentRecord | None:
     return (
         observation.record
         if observation.record and observation.record.is_open

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.recovery.retention import DAILY, DAY_SECONDS, stamp
 from quorumshift.guard.decisions import reminders
 from quorumshift.guard.decisions.identity import identity_by_leader, why_another
-from quorumshift.guard.model.journals import Backup, Identity, Told
+from quorumshift.guard.model.journals import Backup, Identity, SentAlert
 
 OVERDUE = "The snapshot is overdue. Check the save-snapshot Lambda function's logs and schedule"
 POSTPONED = "It has waited for a deployment, and is saved within an hour of that one's end"
@@ -33,7 +33,7 @@ def is_due(last: Backup, now: float) -> bool:
     return not last.series or now - last.at >= DUE_SECONDS
 
 
-def has_ended(last: Backup, facts: Facts, guarded: Identity) -> bool:
+def has_ended(last: Backup, facts: ClusterAnalysis, guarded: Identity) -> bool:
     """Whether the cluster that answers lacks the history of the one that was saved last. All its
     members may have been replaced since."""
     members = tuple(str(node.raft_id) for node in facts.observation.voters)
@@ -41,7 +41,7 @@ def has_ended(last: Backup, facts: Facts, guarded: Identity) -> bool:
     return bool(why_another(facts, guarded) or why_another(facts, saved))
 
 
-def next_backup(last: Backup, facts: Facts, guarded: Identity) -> Backup:
+def next_backup(last: Backup, facts: ClusterAnalysis, guarded: Identity) -> Backup:
     """Return the snapshot to save now, or else the last one with an ``error``."""
     if why := why_another(facts, guarded):
         return replace(last, series="", error=why)
@@ -67,16 +67,16 @@ def is_overdue(last: Backup, now: float) -> bool:
     return not last.series or now - last.at > DAY_SECONDS
 
 
-def next_alert(earlier: Sequence[Told], cause: str, now: float) -> Told | None:
+def next_alert(earlier: Sequence[SentAlert], cause: str, now: float) -> SentAlert | None:
     """Return what to store about an overdue snapshot, or ``None`` if no alert is due.
 
     The first result has ``times=0``. It isn't sent, and only starts the wait for another attempt.
     """
     if not earlier:
-        return Told(cause, now + _ATTEMPT_SECONDS, times=0)
+        return SentAlert(cause, now + _ATTEMPT_SECONDS, times=0)
     if not reminders.due(earlier, [cause], now):
         return None
-    return reminders.after_telling(earlier, [cause], now)[0]
+    return reminders.record_sent(earlier, [cause], now)[0]
 
 
 def why_overdue(last: Backup) -> str:

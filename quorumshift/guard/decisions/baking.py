@@ -31,13 +31,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Node
-from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.nodes import may_lead_first
 from quorumshift.guard.decisions.verdict import started_nodes
-from quorumshift.guard.model.memory import Bake, Memory, Poll, Trouble
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.record import LAG_SECONDS, Record
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.poll_state import Bake, PollHistory, PollState, UnhealthyPeriod
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord
 from quorumshift.guard.model.services import RanTask
 
 _TRANSFER_SECONDS = 30.0
@@ -52,8 +52,8 @@ _AGAIN = "again "
 
 
 def advance(
-    observation: Observation, poll: Poll, record: Record, limits: Limits
-) -> tuple[Memory, Gate | None]:
+    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+) -> tuple[PollHistory, Gate | None]:
     """Advance the bake. Returns the new memory, and a gate while the other nodes must wait."""
     if not _is_required(observation, poll, record, limits):
         return poll.memory, None
@@ -67,7 +67,7 @@ def advance(
 
 
 def nodes_to_bake(
-    observation: Observation, poll: Poll, record: Record, limits: Limits
+    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
 ) -> list[Node]:
     """Return the nodes that this execution has started and that must still bake."""
     if not _is_required(observation, poll, record, limits):
@@ -76,7 +76,9 @@ def nodes_to_bake(
     return unproven(observation, record, poll.memory, started)
 
 
-def _is_required(observation: Observation, poll: Poll, record: Record, limits: Limits) -> bool:
+def _is_required(
+    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+) -> bool:
     """Whether there is a bake. A rollback needs none once it has no healthy node left to stop."""
     if not limits.bake_seconds or Rule.BAKING in record.skips:
         return False
@@ -85,13 +87,15 @@ def _is_required(observation: Observation, poll: Poll, record: Record, limits: L
     )
 
 
-def exempt(observation: Observation, poll: Poll, record: Record) -> frozenset[str]:
+def exempt(observation: Observation, poll: PollState, record: DeploymentRecord) -> frozenset[str]:
     """Return the outdated tasks that needn't wait for a bake, because they're broken or will be."""
     already_broken = broken(observation, poll.memory) & observation.outdated
     return frozenset(already_broken | _likely_to_fail(observation, poll, record))
 
 
-def _likely_to_fail(observation: Observation, poll: Poll, record: Record) -> set[str]:
+def _likely_to_fail(
+    observation: Observation, poll: PollState, record: DeploymentRecord
+) -> set[str]:
     """Return the outdated tasks that are safer to replace now than to keep.
 
     A rollback distrusts all of the new tasks, unless they got different values or its own tasks
@@ -105,7 +109,7 @@ def _likely_to_fail(observation: Observation, poll: Poll, record: Record) -> set
 
 
 def unproven(
-    observation: Observation, record: Record, memory: Memory, new: Sequence[Node]
+    observation: Observation, record: DeploymentRecord, memory: PollHistory, new: Sequence[Node]
 ) -> list[Node]:
     """Return those ``new`` nodes that must still bake."""
     claims = _claims(observation, record)
@@ -115,7 +119,7 @@ def unproven(
     return [node for node in new if node.task in claims and claims[node.task] not in proven]
 
 
-def _claims(observation: Observation, record: Record) -> dict[str, str]:
+def _claims(observation: Observation, record: DeploymentRecord) -> dict[str, str]:
     """Task → what its bake would prove. One of an earlier part says nothing about this one."""
     claims = {}
     for service in (
@@ -130,7 +134,7 @@ def _claims(observation: Observation, record: Record) -> dict[str, str]:
 
 
 def after_failure(
-    observation: Observation, record: Record, memory: Memory, seconds: int
+    observation: Observation, record: DeploymentRecord, memory: PollHistory, seconds: int
 ) -> Gate | None:
     """Return the gate while a task has not baked that follows a failed task, or that a failed
     change has left in another service. A node that keeps crashing looks healthy in between."""
@@ -152,13 +156,13 @@ def after_failure(
 
 
 def remember_hangs(
-    memory: Memory, observation: Observation, record: Record, limits: Limits
-) -> Memory:
+    memory: PollHistory, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+) -> PollHistory:
     """Add the suspect tasks that hang. Once replaced, they look like any that ECS has stopped."""
     nodes = observation.nodes
     members = (node for node in nodes if not limits.is_removed(node))
     answering = {node.task for node in observation.responding}
-    locked = {node.task for node in members if answering and is_ours(node, observation.at)}
+    locked = {node.task for node in members if answering and has_our_lock(node, observation.at)}
     known = {
         *memory.hung,
         *(task.arn for _, task in _suspects(observation, record) if task.arn in locked),
@@ -167,7 +171,7 @@ def remember_hangs(
 
 
 def failing(
-    observation: Observation, record: Record, memory: Memory, *, condemned: bool
+    observation: Observation, record: DeploymentRecord, memory: PollHistory, *, condemned: bool
 ) -> set[str]:
     """Return the outdated tasks that are likely to fail, because one of their version has. A task
     that is older than every failed one has outlived that fault. ``condemned``: if none has failed,
@@ -185,7 +189,7 @@ def failing(
     }
 
 
-def _suspects(observation: Observation, record: Record) -> list[tuple[str, RanTask]]:
+def _suspects(observation: Observation, record: DeploymentRecord) -> list[tuple[str, RanTask]]:
     """Return each suspect task that is not current, after a key of its version."""
     suspects = []
     for service in observation.services:
@@ -196,7 +200,7 @@ def _suspects(observation: Observation, record: Record) -> list[tuple[str, RanTa
     return suspects
 
 
-def broken(observation: Observation, memory: Memory) -> set[str]:
+def broken(observation: Observation, memory: PollHistory) -> set[str]:
     """Return the tasks that take no part in the cluster. One that has done so during this
     deployment gets a minute to come back."""
     cluster = observation.facts.observation
@@ -211,8 +215,12 @@ def broken(observation: Observation, memory: Memory) -> set[str]:
 
 
 def baked(
-    observation: Observation, record: Record, memory: Memory, new: Sequence[Node], seconds: int
-) -> tuple[Memory, Gate | None]:
+    observation: Observation,
+    record: DeploymentRecord,
+    memory: PollHistory,
+    new: Sequence[Node],
+    seconds: int,
+) -> tuple[PollHistory, Gate | None]:
     """Return the memory after this observation, and the gate while a node bakes. ``new``: from
     :func:`unproven`. If AWS stops the node that bakes, the next new voter begins anew."""
     bake = memory.bake
@@ -241,18 +249,18 @@ def baked(
 
 
 def _after_setback(
-    observation: Observation, memory: Memory, bake: Bake, node: Node
-) -> tuple[Memory, Bake]:
+    observation: Observation, memory: PollHistory, bake: Bake, node: Node
+) -> tuple[PollHistory, Bake]:
     """Return the memory and the bake after a setback, if there was one. The bake begins again if
     its node has lost the leadership, or was unhealthy. While old voters miss replies too, a short
     trouble may be our network's, and counts against nobody."""
     health = observation.facts.health
-    troubles = dict(memory.troubles)
+    troubles = dict(memory.unhealthy_periods)
     deposed = bake.term is not None and (health.leader, health.term) != (node, bake.term)
-    trouble = troubles.pop(bake.task, Trouble())
+    trouble = troubles.pop(bake.task, UnhealthyPeriod())
     if node not in health.healthy or not (deposed or trouble.observations):
         return memory, bake
     is_shared = memory.old_missed_at is not None and trouble.seconds < _SHORT_SECONDS
     setbacks = bake.setbacks if is_shared and not deposed else bake.setbacks + 1
     new_bake = Bake(bake.task, observation.at, setbacks=setbacks)
-    return replace(memory, troubles=troubles), new_bake
+    return replace(memory, unhealthy_periods=troubles), new_bake

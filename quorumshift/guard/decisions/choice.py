@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Node, RaftRole
-from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions import baking, copies, drains, rescue
@@ -18,10 +18,10 @@ from quorumshift.guard.decisions.change.follow import rolling_back
 from quorumshift.guard.decisions.nodes import next_move
 from quorumshift.guard.decisions.outage import LASTING_SECONDS
 from quorumshift.guard.decisions.rules import RULES
-from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.moves import Move
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.record import LAG_SECONDS, Record
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord
 from quorumshift.guard.model.services import ServiceTasks
 
 _JOINS_SECONDS = 120.0
@@ -33,8 +33,8 @@ class Chooser:
     """``skips``: the rules that hold no node."""
 
     observation: Observation
-    poll: Poll
-    limits: Limits
+    poll: PollState
+    limits: GuardSettings
     skips: Collection[Rule]
 
     @property
@@ -42,7 +42,7 @@ class Chooser:
         """The time of the observation."""
         return self.observation.at
 
-    def marked_tasks(self, record: Record) -> tuple[ServiceTasks, ...]:
+    def marked_tasks(self, record: DeploymentRecord) -> tuple[ServiceTasks, ...]:
         """Return each service's tasks, with what the deployment knows of them. A version with a
         fault counts as bad before its rollback has begun."""
         services = self.observation.services
@@ -61,7 +61,9 @@ class Chooser:
         addresses = {step.address for step in recent if step.rescues}
         nodes = self.observation.nodes if self.poll.memory.down_since else ()
         tasks = {
-            node.task for node in nodes if node.address in addresses and not is_ours(node, self.now)
+            node.task
+            for node in nodes
+            if node.address in addresses and not has_our_lock(node, self.now)
         }
         return tuple(
             replace(service, unlocked=service.unlocked | (service.outdated & tasks))
@@ -71,7 +73,7 @@ class Chooser:
         )
 
     def _with_failed_services_first(
-        self, record: Record, service_tasks: tuple[ServiceTasks, ...]
+        self, record: DeploymentRecord, service_tasks: tuple[ServiceTasks, ...]
     ) -> tuple[ServiceTasks, ...]:
         """Mark the services that must wait for those in which the version has failed. A version
         gets no healthy node of another service until it serves where it has failed. From then on
@@ -93,7 +95,7 @@ class Chooser:
             for service in service_tasks
         )
 
-    def for_execution(self, record: Record, gate: Gate | None) -> Move:
+    def for_execution(self, record: DeploymentRecord, gate: Gate | None) -> Move:
         """Return the next move of an execution, which may also act without a quorum."""
         observation = self.observation
         proving = []
@@ -108,7 +110,7 @@ class Chooser:
         return Move(step.reason, step, due=move.due, rescues=True) if step else move
 
     def choose(
-        self, record: Record | None, gate: Gate | None, proving: Sequence[Node] = ()
+        self, record: DeploymentRecord | None, gate: Gate | None, proving: Sequence[Node] = ()
     ) -> Move:
         """Return the next move that the rules allow. ``proving`` nodes must still bake."""
         compared = self.poll.memory.copies

@@ -15,34 +15,38 @@ from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.guard.decisions import copies, verdict
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import Completed
-from quorumshift.guard.model.memory import Memory, Poll
 from quorumshift.guard.model.moves import Decision, Move
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.record import LAG_SECONDS, Record, Status
-from quorumshift.guard.model.services import primary_by_service, unsettled
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.poll_state import PollHistory, PollState
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
+from quorumshift.guard.model.services import find_unfinished_deployments, primary_by_service
 
 _SHOWS_SECONDS = 5.0
 """How long ECS usually needs to show a change."""
 _SUCCEEDED = DeploymentAssessment(DeploymentDecision.SUCCEEDED)
 _LAST_PHASES = {
-    Status.SUCCEEDED: Phase.DEPLOYED,
-    Status.ROLLING_BACK: Phase.ROLLING_BACK,
-    Status.ROLLED_BACK: Phase.ROLLED_BACK,
-    Status.HELD: Phase.HELD,
-    Status.SUPERSEDED: Phase.SUPERSEDED,
+    RecordStatus.SUCCEEDED: Phase.DEPLOYED,
+    RecordStatus.ROLLING_BACK: Phase.ROLLING_BACK,
+    RecordStatus.ROLLED_BACK: Phase.ROLLED_BACK,
+    RecordStatus.HELD: Phase.HELD,
+    RecordStatus.SUPERSEDED: Phase.SUPERSEDED,
 }
 
 
 def has_stragglers(
-    observation: Observation, memory: Memory, record: Record, limits: Limits
+    observation: Observation, memory: PollHistory, record: DeploymentRecord, limits: GuardSettings
 ) -> bool:
     """Whether services that the rollback has missed must be sent back now.
 
     A serial tool may still be deploying the bad version. But it may also be deploying a fix, which
     will supersede the rollback in a moment. So the guard waits, unless a node is running twice.
     """
-    is_allowed = not record.foreign or limits.roll_back_others or record.ended_by is EndedBy.REQUEST
-    if record.status is not Status.ROLLING_BACK or not is_allowed or observation.unlock:
+    is_allowed = (
+        not record.started_externally
+        or limits.roll_back_others
+        or record.ended_by is EndedBy.REQUEST
+    )
+    if record.status is not RecordStatus.ROLLING_BACK or not is_allowed or observation.unlock:
         return False
     ahead = record.not_back(observation.services)
     if not (stragglers := [service for service in ahead if not record.was_sent_back(service)]):
@@ -57,9 +61,9 @@ def has_stragglers(
 
 def nodes_are_done(
     observation: Observation,
-    memory: Memory,
-    record: Record,
-    limits: Limits,
+    memory: PollHistory,
+    record: DeploymentRecord,
+    limits: GuardSettings,
     move: Move,
     gate: Gate | None,
 ) -> bool:
@@ -84,7 +88,9 @@ def nodes_are_done(
     return serves and observation.at - memory.steady_since >= LAG_SECONDS
 
 
-def _only_others_are_down(observation: Observation, memory: Memory, record: Record) -> bool:
+def _only_others_are_down(
+    observation: Observation, memory: PollHistory, record: DeploymentRecord
+) -> bool:
     """Whether every node that's down is hung or cut off, in a task that predates this execution.
     Neither waiting nor a rollback would fix that."""
     new = () if record.rolls_back else verdict.new_nodes(observation, record, memory)
@@ -98,7 +104,7 @@ def _only_others_are_down(observation: Observation, memory: Memory, record: Reco
 
 
 def finish(
-    observation: Observation, decision: Decision, record: Record, limits: Limits
+    observation: Observation, decision: Decision, record: DeploymentRecord, limits: GuardSettings
 ) -> Decision:
     """End the execution's polls, unless ECS or a final check isn't ready for that yet."""
     poll = decision.poll
@@ -110,16 +116,16 @@ def finish(
         )
     if record.has_nothing_to_undo:
         hold = verdict.fault(verdict.HELD, verdict.NOTHING_TO_UNDO)
-        return Decision(replace(poll, meaning=hold), decision.state, Move(""))
+        return Decision(replace(poll, assessment=hold), decision.state, Move(""))
     situation = limits.situation(observation.services, observation.at)
     state = advance(decision.state, Completed(record.id, poll.memory.baked), situation).state
-    poll = replace(_last_poll(poll, state.record or record), meaning=_SUCCEEDED)
+    poll = replace(_last_poll(poll, state.record or record), assessment=_SUCCEEDED)
     return Decision(poll, state, Move(""))
 
 
 def _wait_for_ecs(
-    observation: Observation, poll: Poll, record: Record, limits: Limits
-) -> Poll | None:
+    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+) -> PollState | None:
     """Return the poll while ECS still has old tasks. If the execution ended now, the reconciler
     would take them for a new deployment. It's held if nobody updates the remaining services."""
     services = record.mark_tasks(observation.tasks, observation.services)
@@ -136,16 +142,16 @@ def _wait_for_ecs(
         if poll.at - poll.memory.progress_at < seconds:
             return poll
         return replace(
-            poll, meaning=verdict.fault(verdict.HELD, f"{why} {', '.join(sorted(stuck))}")
+            poll, assessment=verdict.fault(verdict.HELD, f"{why} {', '.join(sorted(stuck))}")
         )
-    if unsettled(observation.services):
+    if find_unfinished_deployments(observation.services):
         memory = replace(poll.memory, progress_at=poll.at)
         return replace(poll, memory=memory, waits_for="ECS is stopping the last old tasks.")
     return None
 
 
 def _final_check(
-    observation: Observation, memory: Memory, record: Record, limits: Limits
+    observation: Observation, memory: PollHistory, record: DeploymentRecord, limits: GuardSettings
 ) -> Move | None:
     """Return the wait for the checks that normally precede a release, because none follows the last
     node: the copies of the data must agree, and a declared cluster must be able to spare a node."""
@@ -164,19 +170,21 @@ def _final_check(
     return None
 
 
-def ended_elsewhere(observation: Observation, poll: Poll, record: Record) -> Poll:
+def ended_elsewhere(
+    observation: Observation, poll: PollState, record: DeploymentRecord
+) -> PollState:
     """Return the last poll for a record that was ended by ECS, by the operator, or by an earlier
     attempt of the same Lambda invocation."""
     last = _last_poll(poll, record)
     match poll.phase, record.status:
-        case Phase.ROLLING_BACK, Status.ROLLED_BACK:
-            return replace(last, meaning=_SUCCEEDED)
-        case Phase.ROLLING_BACK, Status.HELD:
-            return replace(last, meaning=verdict.fault(verdict.HELD, record.message))
-    return replace(last, meaning=assess_deployment(last, observation.facts.policy))
+        case Phase.ROLLING_BACK, RecordStatus.ROLLED_BACK:
+            return replace(last, assessment=_SUCCEEDED)
+        case Phase.ROLLING_BACK, RecordStatus.HELD:
+            return replace(last, assessment=verdict.fault(verdict.HELD, record.message))
+    return replace(last, assessment=assess_deployment(last, observation.facts.policy))
 
 
-def _last_poll(poll: Poll, record: Record) -> Poll:
+def _last_poll(poll: PollState, record: DeploymentRecord) -> PollState:
     deployment = replace(record.deployment(), stages=poll.deployment.stages)
     return replace(
         poll, deployment=deployment, phase=_LAST_PHASES[record.status], due=(), rule=None

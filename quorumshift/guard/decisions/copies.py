@@ -14,13 +14,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison
 from quorumshift.domain.cluster.observation import Node
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.model.memory import Compared, compared_tasks
 from quorumshift.guard.model.moves import Move
+from quorumshift.guard.model.poll_state import Compared, compared_tasks
 from quorumshift.guard.model.services import ServiceTasks
 
 FRESH_SECONDS, RETRY_SECONDS = 30.0, 3.0
@@ -30,7 +30,7 @@ _NEEDS_LEADER = (StepKind.ADMIT, StepKind.TRANSFER)
 COMPARING = Move("Comparing data across the nodes.", rule=Rule.COPIES_UNKNOWN, compare=True)
 
 
-def current(last: Compared | None, facts: Facts) -> Comparison | None:
+def current(last: Compared | None, facts: ClusterAnalysis) -> Comparison | None:
     """Return the result if it still counts. An agreement also holds for fewer voters."""
     if last is None:
         return None
@@ -42,7 +42,12 @@ def current(last: Compared | None, facts: Facts) -> Comparison | None:
 
 
 def checked(
-    move: Move, facts: Facts, services: Sequence[ServiceTasks], last: Compared | None, *, undo: bool
+    move: Move,
+    facts: ClusterAnalysis,
+    services: Sequence[ServiceTasks],
+    last: Compared | None,
+    *,
+    undo: bool,
 ) -> Move:
     """Return the move, or what the copies require instead. ``undo``: a swap is being undone, which
     removes only the node that has just come."""
@@ -81,7 +86,7 @@ def _wait_for_copies(
     return Move(copies.sentence, rule=Rule.COPIES_UNKNOWN)
 
 
-def _with_sound_leader(step: Step, facts: Facts, copies: Comparison) -> Move | None:
+def _with_sound_leader(step: Step, facts: ClusterAnalysis, copies: Comparison) -> Move | None:
     """Return the move that keeps an outvoted copy from leading. A new node copies the leader, so a
     copy that is known to be wrong must not lead."""
     leader = facts.leader

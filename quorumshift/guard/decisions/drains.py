@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.rules import Due, Rule
-from quorumshift.guard.model.memory import DoneStep
+from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.model.moves import Move
+from quorumshift.guard.model.poll_state import DoneStep
 from quorumshift.guard.model.services import ServiceTasks
 
 REQUESTS = (StepKind.DRAIN, StepKind.DONE)
@@ -24,13 +24,13 @@ _HANDOVER_SECONDS = 30.0
 
 def is_for_scale_in(move: Move, steps: Sequence[DoneStep]) -> bool:
     """Whether requests are due although nobody deploys."""
-    surplus = any(due_node.due is Due.SURPLUS for due_node in move.due)
+    surplus = any(due_node.due is ReplacementReason.SURPLUS for due_node in move.due)
     return surplus or any(step.kind is StepKind.DRAIN for step in steps)
 
 
 def with_requests(
     move: Move,
-    facts: Facts,
+    facts: ClusterAnalysis,
     services: Sequence[ServiceTasks],
     steps: Sequence[DoneStep],
     requests: Collection[StepKind],
@@ -64,7 +64,7 @@ def with_requests(
     return move
 
 
-def _wait_for_drain(move: Move, facts: Facts, drain: DoneStep) -> Move | None:
+def _wait_for_drain(move: Move, facts: ClusterAnalysis, drain: DoneStep) -> Move | None:
     """Return the wait for the end of a drain. Meanwhile the cluster need not be able to spare its
     node."""
     node = facts.observation.node(drain.address)
@@ -80,7 +80,7 @@ def _wait_for_drain(move: Move, facts: Facts, drain: DoneStep) -> Move | None:
     return Move(why, at_rest=True, due=move.due, rule=Rule.QUORUM_NEEDS_IT)
 
 
-def done_step(facts: Facts, reason: str) -> Step | None:
+def done_step(facts: ClusterAnalysis, reason: str) -> Step | None:
     """Return the step ``done``; ``None``: no node answers."""
     node = next((voter for voter in facts.observation.voters if voter.report), None)
     return Step(StepKind.DONE, node.address, node.raft_id, node.task, reason) if node else None

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any
 
-from quorumshift.domain.data import table
 from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.errors import DeploymentHeld, RollbackFailed
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE, ways_out
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.guard.decisions.requests import FOLLOW, is_followed_by
 from quorumshift.guard.decisions.verdict import (
     FROZEN,
@@ -23,9 +23,9 @@ from quorumshift.guard.decisions.verdict import (
     OVERDUE,
     TWINS,
 )
-from quorumshift.guard.model.events import Condemned, Expiring, Orphaned, Stopped, Stuck
-from quorumshift.guard.model.memory import WAIT, Poll
-from quorumshift.guard.model.record import Record, Status, id_for
+from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned, Stopped, Stuck
+from quorumshift.guard.model.poll_state import WAIT, PollState
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, id_for
 
 
 class Left(Enum):
@@ -39,12 +39,14 @@ class Left(Enum):
     ENDED = auto()
 
 
-def event_after_polls(data: DeployState, last: Poll | None) -> Condemned | Expiring | Stuck:
+def event_after_polls(
+    data: DeployState, last: PollState | None
+) -> FailureDetected | Expiring | Stuck:
     """Return why the polls have ended. If the guard itself has failed, nothing would judge the new
     nodes in a hold, so that is rolled back."""
-    own, meaning = data.deployment.id, last.meaning if last and not data.error else None
+    own, meaning = data.deployment.id, last.assessment if last and not data.error else None
     if meaning is None:
-        return Condemned(
+        return FailureDetected(
             own,
             data.error.message if data.error else "the deployment's status was never polled",
             blameless=True,
@@ -54,12 +56,12 @@ def event_after_polls(data: DeployState, last: Poll | None) -> Condemned | Expir
         return Expiring(own, why)
     if error in (HELD, FROZEN, OVERDUE):
         return Stuck(own, why, frozen=error == FROZEN, overdue=error == OVERDUE)
-    return Condemned(own, why, of_cluster=error in OF_THE_CLUSTER, blameless=not error)
+    return FailureDetected(own, why, of_cluster=error in OF_THE_CLUSTER, blameless=not error)
 
 
-def end_of_rollback(poll: Poll) -> tuple[Stuck, DeploymentHeld | RollbackFailed] | None:
+def end_of_rollback(poll: PollState) -> tuple[Stuck, DeploymentHeld | RollbackFailed] | None:
     """Return the event and the execution's error if a rollback cannot go on."""
-    meaning = poll.meaning or WAIT
+    meaning = poll.assessment or WAIT
     own = poll.deployment.id
     if meaning.decision is not DeploymentDecision.DANGER:
         return None
@@ -90,7 +92,7 @@ def has_been_held(data: DeployState) -> bool:
     return data.error is not None and data.error.name in (HELD, RollbackFailed.__name__)
 
 
-def left_without_record(data: DeployState, newest: Record | None) -> Left | None:
+def left_without_record(data: DeployState, newest: DeploymentRecord | None) -> Left | None:
     """Return how an execution whose record is not the newest has left the services. ``None``: it
     was to follow ECS, and nobody else does, so it must record and end that deployment."""
     if data.deployment.id:
@@ -98,36 +100,44 @@ def left_without_record(data: DeployState, newest: Record | None) -> Left | None
     return Left.UNTOUCHED if not data.data.get(FOLLOW) or (newest and newest.is_open) else None
 
 
-def event_after_failure(data: DeployState) -> Condemned:
+def event_after_failure(data: DeployState) -> FailureDetected:
     """Return the event for a deployment whose execution has failed."""
     why = data.error.message if data.error else "its Step Functions execution failed"
-    return Condemned(id_for(data.execution.id), why, blameless=not data.observation.meaning.cause)
+    return FailureDetected(
+        id_for(data.execution.id), why, blameless=not data.observation.assessment.cause
+    )
 
 
-def left_by(record: Record | None, deployment: str) -> Left:
+def left_by(record: DeploymentRecord | None, deployment: str) -> Left:
     """Return how the newest record says that this deployment was left."""
     if record is None or record.id != deployment:
         return Left.LOCKED
-    return {Status.HELD: Left.HELD, Status.ROLLING_BACK: Left.ROLLING_BACK}.get(
+    return {RecordStatus.HELD: Left.HELD, RecordStatus.ROLLING_BACK: Left.ROLLING_BACK}.get(
         record.status, Left.ENDED
     )
 
 
 def last_poll(data: DeployState) -> Mapping[str, Any]:
     """Return the last poll of the rollback, or else of the deployment, as it is stored."""
-    return table(table(data.data, "rollback"), "poll") or table(data.data, "observation")
+    return get_mapping(get_mapping(data.data, "rollback"), "poll") or get_mapping(
+        data.data, "observation"
+    )
 
 
-def ways_out_of_hold(data: DeployState, record: Record | None, *, managed: bool) -> str:
+def ways_out_of_hold(data: DeployState, record: DeploymentRecord | None, *, managed: bool) -> str:
     """Say how the hold of a failed execution ends. The last poll's advice comes first."""
-    error = table(table(data.data, "observation"), "meaning").get("error")
+    error = get_mapping(get_mapping(data.data, "observation"), "meaning").get("error")
     poll = last_poll(data)
     twins = error == TWINS
-    ways = record.ways_out(twins=twins) if record else ways_out(error == FROZEN, twins=twins)
+    ways = (
+        record.explain_hold_options(twins=twins)
+        if record
+        else ways_out(error == FROZEN, twins=twins)
+    )
     good_version_fails = (
         poll.get("failures") and data.error and data.error.name == RollbackFailed.__name__
     )
-    if good_version_fails and table(poll, "memory").get("left") == 0:
+    if good_version_fails and get_mapping(poll, "memory").get("left") == 0:
         # No task is left for `stop` or `resume` to replace.
         ways = "deploy a fix with your usual tool"
     may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
@@ -137,8 +147,10 @@ def ways_out_of_hold(data: DeployState, record: Record | None, *, managed: bool)
     return ways
 
 
-def event_to_preempt(record: Record, owner: LastExecution, now: float) -> Orphaned | Stopped | None:
+def event_to_preempt(
+    record: DeploymentRecord, owner: LastExecution, now: float
+) -> Orphaned | Stopped | None:
     """Return what gets an open deployment out of another's way; ``None``: it is rolling back."""
     if not is_followed_by(record, owner, now):
         return Orphaned(record.id, succeeded=owner.succeeded, preempted=True)
-    return Stopped(record.id, preempted=True) if record.status is Status.RUNNING else None
+    return Stopped(record.id, preempted=True) if record.status is RecordStatus.RUNNING else None

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import answers_that_count
 from quorumshift.guard.decisions import baking, labels, verdict, waits
-from quorumshift.guard.decisions.advice import before_all, if_held, is_down, outage_of
-from quorumshift.guard.decisions.outage import LASTING_SECONDS, is_echo
-from quorumshift.guard.model.memory import MOST_ITEMS, WAIT, Memory, Poll
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.record import LAG_SECONDS, Record, Status
+from quorumshift.guard.decisions.advice import find_urgent_advice, if_held, is_down, outage_of
+from quorumshift.guard.decisions.outage import LASTING_SECONDS, may_be_cluster_wide_unreadiness
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.poll_state import MOST_ITEMS, WAIT, PollHistory, PollState
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import primary_by_service, select
 
 
-def start_poll(observation: Observation, last: Poll, limits: Limits) -> Poll:
+def start_poll(observation: Observation, last: PollState, limits: GuardSettings) -> PollState:
     """Return the last poll, updated with the state of the cluster."""
     memory = verdict.remember_cluster(last, observation)
     return replace(
@@ -24,21 +24,21 @@ def start_poll(observation: Observation, last: Poll, limits: Limits) -> Poll:
         cluster=observation.facts.observation,
         verdict=observation.facts.verdict,
         health=observation.health,
-        advice=before_all(observation, limits),
+        advice=find_urgent_advice(observation, limits),
         if_held=if_held(observation, limits),
         healthy=tuple(sorted(observation.healthy_tasks)),
-        unseen="",
+        aws_error="",
         labels=labels.labels_of(observation, last.labels) if last.deployment.id else {},
-        meaning=WAIT,
+        assessment=WAIT,
         memory=verdict.remember_silence(memory, observation),
     )
 
 
-def collect(observation: Observation, poll: Poll, record: Record) -> Poll:
+def collect(observation: Observation, poll: PollState, record: DeploymentRecord) -> PollState:
     """Add the failed tasks, alarms and check results that count against this execution."""
     services = observation.services
     memory = poll.memory
-    if record.status is Status.RUNNING:
+    if record.status is RecordStatus.RUNNING:
         memory = replace(memory, targets={**memory.targets, **record.shown_targets(services)})
     judged = record.judged_targets(services)
     if record.rolls_back:
@@ -59,12 +59,22 @@ def collect(observation: Observation, poll: Poll, record: Record) -> Poll:
         poll,
         memory=memory,
         failures=tuple(counted.values())[-MOST_ITEMS:],
-        alarms=tuple(alarm for alarm in observation.alarms if alarm.name not in record.excused),
+        alarms=tuple(
+            alarm
+            for alarm in observation.alarms
+            if alarm.name not in record.ignored_alarms_and_tasks
+        ),
         checks=answers_that_count((*poll.checks, *observation.checks)),
     )
 
 
-def judge(observation: Observation, poll: Poll, record: Record, limits: Limits, gap: float) -> Poll:
+def judge(
+    observation: Observation,
+    poll: PollState,
+    record: DeploymentRecord,
+    limits: GuardSettings,
+    gap: float,
+) -> PollState:
     """Record how the nodes behave, and look for a fault unless one is already known. ``gap`` is
     the number of seconds since the previous observation."""
     if gap >= LAG_SECONDS:
@@ -78,7 +88,7 @@ def judge(observation: Observation, poll: Poll, record: Record, limits: Limits, 
         tasks = (task for service in observation.tasks for task in service.tasks)
         memory = replace(memory, inherited=tuple(sorted(tasks)))
     if observation.unlock:  # what the operator does to the nodes says nothing about the version
-        memory = replace(memory, progress_at=poll.at, troubles={}, elections=())
+        memory = replace(memory, progress_at=poll.at, unhealthy_periods={}, elections=())
     else:
         memory = verdict.remember_version(memory, observation, record, gap)
     if not memory.fault:
@@ -88,12 +98,14 @@ def judge(observation: Observation, poll: Poll, record: Record, limits: Limits, 
 
 
 def _with_downtime(
-    memory: Memory, observation: Observation, record: Record, limits: Limits
-) -> Memory:
+    memory: PollHistory, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+) -> PollHistory:
     """Record when an outage began, and whether the version could have caused it. A long outage
     doesn't count toward any node's timeout."""
     now = observation.at
-    if memory.down_since is not None and is_echo(observation.facts.observation):
+    if memory.down_since is not None and may_be_cluster_wide_unreadiness(
+        observation.facts.observation
+    ):
         return memory  # the nodes weren't ready before this one restarted, so the outage continues
     since = memory.down_since or now
     memory = verdict.remember_outage(memory, observation, record, outage_of(observation, limits))
@@ -104,7 +116,9 @@ def _with_downtime(
     return replace(memory, down_since=None)
 
 
-def _awaits_version(observation: Observation, poll: Poll, record: Record, limits: Limits) -> bool:
+def _awaits_version(
+    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+) -> bool:
     """Whether the current wait counts against the version. A slow rollback is only held, so any
     wait counts, except for capacity."""
     if record.rolls_back:

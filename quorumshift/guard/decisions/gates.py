@@ -6,23 +6,23 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Node
-from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause, approval_of
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint, approval_of
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions import baking, verdict
 from quorumshift.guard.decisions.rules import GATES, RULES, During
-from quorumshift.guard.model.memory import Poll
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.record import Record, Status
-from quorumshift.guard.model.services import unsettled
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
+from quorumshift.guard.model.services import find_unfinished_deployments
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class GateContext:
     """How far a deployment is, in the terms that the gates ask for."""
 
     observation: Observation
-    poll: Poll
-    record: Record | None
+    poll: PollState
+    record: DeploymentRecord | None
     """Of the deployment that the execution follows, or else of an unfinished one."""
     why_baking: str = ""
 
@@ -60,11 +60,11 @@ class Progress:
     def why_not_followed(self) -> str:
         """Why no execution judges what ECS deploys."""
         if self.record and self.during is not During.IDLE:
-            if self.record.status is not Status.RUNNING:
+            if self.record.status is not RecordStatus.RUNNING:
                 return ""
             unshown = self.record.targets.keys() - self.poll.memory.targets.keys()
             return "The deployment is not visible in ECS yet." if unshown else ""
-        is_mixed = unsettled(self.observation.services) or self.nodes_left
+        is_mixed = find_unfinished_deployments(self.observation.services) or self.nodes_left
         return (
             "Waiting for a Step Functions execution to start tracking the deployment."
             if is_mixed
@@ -96,13 +96,13 @@ class Progress:
         return self.record.paused_by if self.record else ""
 
     @property
-    def unapproved(self) -> list[Pause]:
+    def unapproved(self) -> list[ApprovalPoint]:
         """The approvals that are due and missing: one before the first node, and one after it."""
-        wanted = self.record.mark.approve if self.record else ()
+        wanted = self.record.metadata.approve if self.record else ()
         due = (TRAFFIC, HANDOVER) if self.poll.memory.checked else (TRAFFIC,)
         return [pause for pause in due if pause.name in wanted and not self._is_approved(pause)]
 
-    def _is_approved(self, pause: Pause) -> bool:
+    def _is_approved(self, pause: ApprovalPoint) -> bool:
         answer = approval_of(self.poll.checks, pause).answer
         return bool(answer and answer.passed)
 
@@ -113,16 +113,16 @@ class Progress:
 
 
 def find_gate(
-    observation: Observation, poll: Poll, record: Record, limits: Limits
-) -> tuple[Poll, Gate | None]:
+    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+) -> tuple[PollState, Gate | None]:
     """Return the gate that holds an execution's nodes, and the poll with the bake's progress."""
-    gates = list(closed_gates(Progress(observation, poll, record), record.skips))
+    gates = list(closed_gates(GateContext(observation, poll, record), record.skips))
     if not any(map(stops_bake, gates)):
         memory, bake = baking.advance(observation, poll, record, limits)
         poll = replace(poll, memory=memory)
         if bake:
             first, *later = closed_gates(
-                Progress(observation, poll, record, bake.why), record.skips
+                GateContext(observation, poll, record, bake.why), record.skips
             )
             gates = [replace(first, leader=bake.leader), *later]
     if not gates:
@@ -137,7 +137,7 @@ def find_gate(
     return poll, gate
 
 
-def closed_gates(progress: Progress, skips: Collection[Rule]) -> Iterator[Gate]:
+def closed_gates(progress: GateContext, skips: Collection[Rule]) -> Iterator[Gate]:
     """Yield the gates that hold, in the order of the table.
 
     ``checks`` holds even if it is skipped, because its action also notes that a node is done. That
@@ -156,7 +156,7 @@ def stops_bake(gate: Gate) -> bool:
     return order.index(gate.rule) < order.index(Rule.BAKING)
 
 
-def approval_to_ask(progress: Progress) -> Pause | None:
+def approval_to_ask(progress: GateContext) -> ApprovalPoint | None:
     """Return the first missing approval, unless the operator has been asked for it."""
     pause = progress.unapproved[0]
     is_stored = approval_of(progress.poll.checks, pause).question is not None

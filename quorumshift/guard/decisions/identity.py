@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole, Report
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.cluster.observation import ClusterObservation, MemberStatus, Node, RaftRole
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.text import and_list
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.services import Services, ServiceTasks, why_twins
@@ -27,7 +27,7 @@ _WHAT_NEXT = (
 )
 
 
-def identity_of(facts: Facts) -> Identity | None:
+def identity_of(facts: ClusterAnalysis) -> Identity | None:
     """Return the identity of a healthy cluster; ``None``: it is not healthy."""
     cluster = facts.observation
     healthy = facts.health.healthy
@@ -35,7 +35,7 @@ def identity_of(facts: Facts) -> Identity | None:
     return identity_by_leader(facts) if whole and not cluster.declared else None
 
 
-def identity_by_leader(facts: Facts) -> Identity | None:
+def identity_by_leader(facts: ClusterAnalysis) -> Identity | None:
     """Return the identity of a cluster, healthy or not; ``None``: no leader answers."""
     leader = facts.health.leader
     if leader is None or (report := leader.report) is None:
@@ -44,7 +44,9 @@ def identity_by_leader(facts: Facts) -> Identity | None:
     return Identity(report.cluster, members, _log_position(facts, report, report.applied_index))
 
 
-def recognised(facts: Facts, known: Identity, static: Sequence[ServiceTasks]) -> ClusterObservation:
+def recognised(
+    facts: ClusterAnalysis, known: Identity, static: Sequence[ServiceTasks]
+) -> ClusterObservation:
     """Return the observation. If it is or may be of another cluster, it is unsupported: then
     nothing is changed, and it fails every health check. ``static``: the services of static
     members."""
@@ -81,7 +83,7 @@ def sparing(cluster: ClusterObservation, outside: Sequence[str]) -> ClusterObser
     return replace(cluster, unknown=(why, *cluster.unknown))
 
 
-def _why_no_vote(facts: Facts, static: Sequence[ServiceTasks]) -> str:
+def _why_no_vote(facts: ClusterAnalysis, static: Sequence[ServiceTasks]) -> str:
     """Say which static node is a learner; empty: none is. Nobody promotes a static member, so its
     restart would be waited for in vain."""
     for node in facts.observation.nodes:
@@ -95,7 +97,7 @@ def _why_no_vote(facts: Facts, static: Sequence[ServiceTasks]) -> str:
     return ""
 
 
-def why_another(facts: Facts, known: Identity) -> str:
+def why_another(facts: ClusterAnalysis, known: Identity) -> str:
     """Say why the cluster that answers is not the known one; empty: it may be."""
     leader = facts.health.leader
     if not (known.members and leader and leader.report) or facts.observation.declared:
@@ -117,6 +119,6 @@ def why_another(facts: Facts, known: Identity) -> str:
     )
 
 
-def _log_position(facts: Facts, report: Report, index: int) -> tuple[int, ...]:
+def _log_position(facts: ClusterAnalysis, report: MemberStatus, index: int) -> tuple[int, ...]:
     """Return a position in the log that can be compared across terms."""
     return (report.term if facts.capabilities.index_restarts_each_term else 0, index)

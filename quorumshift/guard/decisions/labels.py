@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from quorumshift.domain.cluster.naming import named, services_of_absent, short_ids, stable_names
+from quorumshift.domain.cluster.naming import (
+    replace_addresses_with_names,
+    services_of_absent,
+    short_ids,
+    stable_names,
+)
 from quorumshift.domain.deployment.poll import DeploymentAssessment
 from quorumshift.domain.deployment.progress import DeploymentStage, StageStatus
 from quorumshift.domain.text import and_list
-from quorumshift.guard.model.memory import Label, Poll
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.poll_state import Label, PollState
+from quorumshift.guard.model.record import DeploymentRecord
 
 _OBSTACLES = ("unable to", "failed", "unhealthy", "could not")
 """Words of the events with which ECS says why a service lacks a task."""
@@ -79,9 +84,9 @@ def _labels_of_absent(observation: Observation, labels: Mapping[str, Label]) -> 
     return {member: Label(service) for member, service in homes.items()}
 
 
-def blamed(poll: Poll) -> list[str]:
+def blamed(poll: PollState) -> list[str]:
     """Return the nodes whose new tasks have stopped, or have been unhealthy."""
-    tasks = {*poll.memory.troubles, *poll.memory.missed}
+    tasks = {*poll.memory.unhealthy_periods, *poll.memory.missed}
     unwell = (
         node.address for node in (poll.cluster.nodes if poll.cluster else ()) if node.task in tasks
     )
@@ -90,7 +95,7 @@ def blamed(poll: Poll) -> list[str]:
 
 
 def stages(
-    observation: Observation, record: Record, poll: Poll, baking: str
+    observation: Observation, record: DeploymentRecord, poll: PollState, baking: str
 ) -> tuple[DeploymentStage, ...]:
     """Return a stage for each node, in the order of their turns. ``baking``: that task, if any."""
     of_task = _labels_of_tasks(observation)
@@ -137,7 +142,7 @@ def stages(
     )
 
 
-def in_names(poll: Poll, observation: Observation) -> Poll:
+def in_names(poll: PollState, observation: Observation) -> PollState:
     """Return a poll whose sentences name the nodes, with ECS's reason for a wait."""
     of_task = _labels_of_tasks(
         observation
@@ -148,7 +153,7 @@ def in_names(poll: Poll, observation: Observation) -> Poll:
     def naming(assessment: DeploymentAssessment) -> DeploymentAssessment:
         if assessment.error in _IN_OTHERS_WORDS or not assessment.cause:
             return assessment
-        cause = named(assessment.cause, names)
+        cause = replace_addresses_with_names(assessment.cause, names)
         nodes = blamed(poll) if len(observation.services) > 1 else []
         if assessment.error == "TasksDoNotStart" and nodes and nodes[0] not in cause:
             cause = f"{and_list(nodes)}: {cause}"
@@ -156,17 +161,17 @@ def in_names(poll: Poll, observation: Observation) -> Poll:
 
     fault = poll.memory.fault
     obstacle = _obstacle(observation)
-    waits_for = named(poll.waits_for, names)
+    waits_for = replace_addresses_with_names(poll.waits_for, names)
     return replace(
         poll,
         waits_for=f"{waits_for} ECS event: {obstacle}".lstrip()
         if obstacle not in waits_for
         else waits_for,
-        health=named(poll.health, names),
-        advice=named(poll.advice, names),
-        if_held=named(poll.if_held, names),
+        health=replace_addresses_with_names(poll.health, names),
+        advice=replace_addresses_with_names(poll.advice, names),
+        if_held=replace_addresses_with_names(poll.if_held, names),
         blamed=tuple(blamed(poll)) if fault and len(observation.services) > 1 else (),
-        meaning=poll.meaning and naming(poll.meaning),
+        assessment=poll.assessment and naming(poll.assessment),
         memory=replace(poll.memory, fault=fault and naming(fault)),
     )
 

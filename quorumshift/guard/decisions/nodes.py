@@ -37,17 +37,17 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property
 
-from quorumshift.domain.cluster.copies import damaged_members, kept_by_alarm
 from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
 from quorumshift.domain.cluster.replacement import leaving_node
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.cluster.replica_consistency import damaged_members, kept_by_alarm
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.goal import choose_voters
-from quorumshift.domain.handover.locks import is_ours, is_pinned, lock_step
+from quorumshift.domain.handover.locks import has_external_protection, has_our_lock, lock_step
 from quorumshift.domain.handover.planner import plan, urgent_step
 from quorumshift.domain.handover.steps import Goal, PlanDecision, Step, StepKind
-from quorumshift.domain.rules import Due, DueNode, Gate, Rule
+from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
 from quorumshift.domain.text import comma_list
-from quorumshift.guard.decisions.outage import is_echo
+from quorumshift.guard.decisions.outage import may_be_cluster_wide_unreadiness
 from quorumshift.guard.decisions.rules import GATES, RULES, ForOneNode
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.services import ServiceTasks, may_run_beside
@@ -56,7 +56,7 @@ _FEWEST_DECLARED = 2
 
 
 def next_move(
-    facts: Facts,
+    facts: ClusterAnalysis,
     services: Sequence[ServiceTasks],
     gate: Gate | None,
     *,
@@ -72,21 +72,23 @@ def next_move(
     ``skips``: the rules that hold no node. ``rolls_back``: the new tasks have the version from
     before. ``overruled``: the operator has taken a node down, and the others may have been down
     before it. Never raises."""
-    cluster = Cluster(facts, services, gate, managed, odd, proving, skips, rolls_back, overruled)
+    cluster = ReplacementPlanner(
+        facts, services, gate, managed, odd, proving, skips, rolls_back, overruled
+    )
     return replace(cluster.move(), due=cluster.due_nodes())
 
 
-def may_lead_first(facts: Facts) -> bool:
+def may_lead_first(facts: ClusterAnalysis) -> bool:
     """Whether the first node of a new version may lead the old ones, and hand back to them."""
     return facts.capabilities.leadership_transfer and facts.capabilities.newer_may_lead
 
 
-class Cluster:
+class ReplacementPlanner:
     """One observation of the nodes, with what follows from it. ``rules`` asks its predicates."""
 
     def __init__(
         self,
-        facts: Facts,
+        facts: ClusterAnalysis,
         services: Sequence[ServiceTasks],
         gate: Gate | None,
         managed: bool,
@@ -161,7 +163,7 @@ class Cluster:
     # Which nodes are due, and in which order
 
     @cached_property
-    def due(self) -> dict[str, Due]:
+    def due(self) -> dict[str, ReplacementReason]:
         """Address → why that node is due."""
         outdated = [
             node
@@ -170,18 +172,24 @@ class Cluster:
         ]
         if self.observation.declared and not outdated:  # each may be the one that a scale-in takes
             crowded = (node for node in self.tasks if self._free_slots(self._service(node)) < 0)
-            return {node.address: self._why_due(node, Due.SURPLUS) for node in crowded}
+            return {
+                node.address: self._why_due(node, ReplacementReason.SURPLUS) for node in crowded
+            }
         if any(service.outdated for service in self.services) or not self.managed:
-            return {node.address: self._why_due(node, Due.OUTDATED) for node in outdated}
+            return {
+                node.address: self._why_due(node, ReplacementReason.OUTDATED) for node in outdated
+            }
         unwanted = (node for node in self.live if node.address not in self._chosen)
         return {
-            node.address: Due.ASKED_FOR if node.leaving else self._why_due(node, Due.SURPLUS)
+            node.address: ReplacementReason.ASKED_FOR
+            if node.leaving
+            else self._why_due(node, ReplacementReason.SURPLUS)
             for node in unwanted
         }
 
-    def _why_due(self, node: Node, otherwise: Due) -> Due:
+    def _why_due(self, node: Node, otherwise: ReplacementReason) -> ReplacementReason:
         if self.known and node not in self.healthy:
-            return Due.UNHEALTHY
+            return ReplacementReason.UNHEALTHY
         return self._service(node).due.get(str(node.task), otherwise)
 
     @cached_property
@@ -214,7 +222,7 @@ class Cluster:
             self._service(other) is service for other in self.learners
         )
         return (
-            not service.may_retire or is_pinned(node, self.observation.at),
+            not service.may_retire or has_external_protection(node, self.observation.at),
             node in self.healthy,
             node.report is not None,  # the quorum may need one that only lags
             not begun,
@@ -224,7 +232,8 @@ class Cluster:
             not (self.gate and node.task in self.gate.exempt),
             node.task not in service.unproven,
             not service.has_failures,  # a node that keeps crashing looks healthy in between
-            service.due.get(str(node.task)) is not Due.DRAINING,  # it may end at any time
+            service.due.get(str(node.task))
+            is not ReplacementReason.DRAINING,  # it may end at any time
             bool(node.report and node.report.cannot_leave),
             -self._count_on_instance(node),
             -self._voters_by_zone[
@@ -303,7 +312,7 @@ class Cluster:
 
     def is_protected_by_others(self, node: Node) -> bool:
         """Whether somebody else has protected its task."""
-        return is_pinned(node, self.observation.at)
+        return has_external_protection(node, self.observation.at)
 
     def is_behind_another(self, node: Node) -> bool:
         """Whether another node comes first, or is still being replaced."""
@@ -329,9 +338,9 @@ class Cluster:
     def why_no_room(self, node: Node) -> str:
         """Say which node that stays lacks room, and so keeps this one; empty: none does."""
         for other in self.tasks if node.report else ():
-            if other.report and other.report.no_room and other.address not in self.due:
+            if other.report and other.report.no_space_reason and other.address not in self.due:
                 return (
-                    f"{other.address} {other.report.no_room}, so {node.address} cannot be "
+                    f"{other.address} {other.report.no_space_reason}, so {node.address} cannot be "
                     "replaced yet."
                 )
         return ""
@@ -366,7 +375,11 @@ class Cluster:
 
     def _only_echoes(self, node: Node) -> bool:
         """Whether a declared node says no because another is away."""
-        return bool(node.report) and self._is_locked(node) and is_echo(self.observation)
+        return (
+            bool(node.report)
+            and self._is_locked(node)
+            and may_be_cluster_wide_unreadiness(self.observation)
+        )
 
     def lacks_locks(self, victim: Node) -> bool:
         """Whether a second voter would be without a lock: the desired count is too low, or somebody
@@ -403,7 +416,7 @@ class Cluster:
             or len(self.healthy) >= self.observation.desired - 1
         ):
             return False
-        if node.report is None and is_echo(self.observation):
+        if node.report is None and may_be_cluster_wide_unreadiness(self.observation):
             return False
         are_bad = all(other.task in self._service(other).unproven for other in down)
         is_own = bool(self.healthy) or node.report is None
@@ -449,7 +462,7 @@ class Cluster:
         ours = [
             node
             for node in self.tasks
-            if node.task in self.unlocked and is_ours(node, self.observation.at)
+            if node.task in self.unlocked and has_our_lock(node, self.observation.at)
         ]
         return (
             lock_step(StepKind.RELEASE, ours, "An operator unlocked this node.") if ours else None
@@ -465,7 +478,7 @@ class Cluster:
         listed by name. While it is unreachable its task looks like a non-member, so only ``_stop``
         may release it."""
         for node in self.tasks if self.managed else ():
-            if node.role is RaftRole.NON_MEMBER and is_ours(node, self.observation.at):
+            if node.role is RaftRole.NON_MEMBER and has_our_lock(node, self.observation.at):
                 return lock_step(
                     StepKind.RELEASE,
                     [node],
@@ -683,7 +696,11 @@ class Cluster:
 
         def goes(node: Node) -> bool:
             free = not self.gate or node.task in {*self._service(node).unproven, *self.gate.exempt}
-            return free and node in self.queue and not is_pinned(node, self.observation.at)
+            return (
+                free
+                and node in self.queue
+                and not has_external_protection(node, self.observation.at)
+            )
 
         return [node for node in self.live if node.knows_leader or not goes(node)]
 
@@ -769,7 +786,9 @@ class Cluster:
             desired = self.observation.desired
             return f"The desired count is {desired}, but the cluster needs {self.wanted} voters."
         outdated = [node for node in self.tasks if not self._is_current(node)]
-        if pinned := _addresses(node for node in outdated if is_pinned(node, self.observation.at)):
+        if pinned := _addresses(
+            node for node in outdated if has_external_protection(node, self.observation.at)
+        ):
             return f"Another user or tool has enabled scale-in protection on {pinned}."
         return f"Old tasks are still running: {_addresses(outdated)}." if outdated else ""
 

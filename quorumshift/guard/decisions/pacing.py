@@ -9,8 +9,8 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.rules import row_of
 from quorumshift.guard.decisions.verdict import is_late
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.knowledge import Knowledge
-from quorumshift.guard.model.memory import DoneStep
+from quorumshift.guard.model.loop_context import LoopContext
+from quorumshift.guard.model.poll_state import DoneStep
 
 LONGEST_POLL = 80
 """The function may run for 290, which leaves time for a last step or the checks."""
@@ -29,10 +29,10 @@ IDLE = 10.0
 """While somebody is awaited."""
 
 
-def next_pause(known: Knowledge) -> float:
+def next_pause(known: LoopContext) -> float:
     """Return the pause after this round. An observation falls on the end of each timed wait."""
-    if known.pause is not None:
-        return known.pause
+    if known.next_round_seconds is not None:
+        return known.next_round_seconds
     poll = known.poll
     stable_at = poll.memory.steady_since + known.policy.stabilisation_seconds
     if poll.at < stable_at:
@@ -65,7 +65,7 @@ def without_table(cache: Cache, now: float) -> Cache:
     return replace(cache, read_at=now + LONGEST_POLL)
 
 
-def needs_thorough_read(known: Knowledge) -> bool:
+def needs_thorough_read(known: LoopContext) -> bool:
     """Whether a poll may not rely on its cache: it is about to act, it has no observation yet, or
     another step may follow the last one."""
     steps = known.poll.steps

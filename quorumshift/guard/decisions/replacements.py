@@ -7,12 +7,12 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services, ServiceState
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 
-def list_revisions(services: Services, state: State) -> list[str]:
+def list_revisions(services: Services, state: GuardState) -> list[str]:
     """Return the revisions whose storage :func:`mark_tasks` compares."""
     revisions = {service.primary.revision for service in services}
     revisions |= {task.version.revision for service in services for task in service.wanted}
@@ -22,7 +22,7 @@ def list_revisions(services: Services, state: State) -> list[str]:
 
 
 def mark_tasks(
-    tasks: Sequence[Task], services: Services, state: State, storage: Mapping[str, Storage]
+    tasks: Sequence[Task], services: Services, state: GuardState, storage: Mapping[str, Storage]
 ) -> tuple[Task, ...]:
     """Return the marked tasks. ``storage`` is by revision, and omits deleted revisions."""
     marked = {task.arn: task for task in tasks}
@@ -40,7 +40,7 @@ def mark_tasks(
 
 
 def _find_change(
-    old: Storage | None, service: ServiceState, state: State, storage: Mapping[str, Storage]
+    old: Storage | None, service: ServiceState, state: GuardState, storage: Mapping[str, Storage]
 ) -> StorageChange | None:
     """Return ``Task.storage_change``."""
     new = storage.get(service.primary.revision)
@@ -55,18 +55,18 @@ def _find_change(
     return StorageChange(old, new)
 
 
-def _previous_revision(service: ServiceState, state: State) -> str:
+def _previous_revision(service: ServiceState, state: GuardState) -> str:
     """Return the service's good revision before the current one, or an empty string."""
     history = (state.good, *(earlier.versions for earlier in state.earlier))
     revisions = [entry[service.name].revision for entry in history if service.name in entry]
     return next((revision for revision in revisions if revision != revisions[0]), "")
 
 
-def _revision_to_restore(service: ServiceState, record: Record | None) -> str:
+def _revision_to_restore(service: ServiceState, record: DeploymentRecord | None) -> str:
     return record.good(service.name).revision if record and not record.is_finished else ""
 
 
-def _find_unproven(service: ServiceState, record: Record | None) -> set[str]:
+def _find_unproven(service: ServiceState, record: DeploymentRecord | None) -> set[str]:
     """Return the tasks that an unfinished change has started, other than for its rollback."""
     if record is None or record.is_finished:
         return set()

@@ -10,19 +10,19 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.data import table
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.request.request import PREVIOUS, SKIP, Request
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.guard.decisions.change.irreversible import converts
 from quorumshift.guard.model.actions import Overrule
-from quorumshift.guard.model.events import Requested, Situation
-from quorumshift.guard.model.record import LAG_SECONDS, Record, id_for
+from quorumshift.guard.model.events import Requested, TransitionContext
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, id_for
 from quorumshift.guard.model.services import Services
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 FOLLOW = "follow"
 """The key of a request to follow what ECS deploys, and the start of such an execution's name."""
@@ -87,7 +87,7 @@ def _translate_restart(given: dict[str, Any], services: Sequence[str]) -> Transl
     """
     service = given.pop(RESTART)
     due = given.pop(DUE, {})
-    if not isinstance(due, dict) or any(why not in list(Due) for why in due.values()):
+    if not isinstance(due, dict) or any(why not in list(ReplacementReason) for why in due.values()):
         raise InvalidRequest(f"{DUE}: is reserved for the guard. Remove this key")
     overrides = {"overrideFreeze": "", "ignoreAlarms": True, RESTART: service}
     if due and given.pop(SKIP_BAKE, None) is True:
@@ -118,7 +118,7 @@ def is_repair_by_request(data: DeployState) -> bool:
     return bool(data.data.get(FOLLOW) or data.request.restart) or goes_back(data.request)
 
 
-def awaits_fix(state: State, services: Services) -> bool:
+def awaits_fix(state: GuardState, services: Services) -> bool:
     """Whether any request counts as a repair: a deployment is held, or has failed late."""
     return bool(state.record and state.record.holds(services)) or state.has_failed_late
 
@@ -133,7 +133,7 @@ def requested(data: DeployState, firing: Mapping[str, float]) -> Requested:
         automatic=is_automatic(data),
         irreversible=data.irreversible,
         unfit=data.revision.unfit,
-        due={task: Due(why) for task, why in table(data.data, DUE).items()},
+        due={task: ReplacementReason(why) for task, why in get_mapping(data.data, DUE).items()},
         firing=tuple(firing),
         firing_since=firing,
         lacks_snapshot=data.saved.error if data.saved else lacks_snapshot,
@@ -161,14 +161,14 @@ def overrules(data: DeployState) -> list[Overrule]:
     return actions
 
 
-def is_followed_by(record: Record, execution: LastExecution, now: float) -> bool:
+def is_followed_by(record: DeploymentRecord, execution: LastExecution, now: float) -> bool:
     """Whether the execution of a deployment runs. A new one may not be listed yet."""
     return execution.running or (not execution.arn and now - record.began < LAG_SECONDS)
 
 
-def promises(record: Record, situation: Situation) -> dict[str, Any]:
+def promises(record: DeploymentRecord, situation: TransitionContext) -> dict[str, Any]:
     """Return what the message about its start says of a deployment."""
-    is_forbidden = record.foreign and not situation.roll_back_others
+    is_forbidden = record.started_externally and not situation.roll_back_others
     bakes = not (record.rolls_back or record.baked or Rule.BAKING in record.skips)
     return {
         "services": list(record.own_targets),

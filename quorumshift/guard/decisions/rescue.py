@@ -24,44 +24,47 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from quorumshift.domain.cluster.observation import Node, quorum
-from quorumshift.domain.handover.locks import is_ours, is_pinned, lock_step
+from quorumshift.domain.handover.locks import has_external_protection, has_our_lock, lock_step
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate
-from quorumshift.guard.decisions.gates import Progress, closed_gates
+from quorumshift.guard.decisions.gates import GateContext, closed_gates
 from quorumshift.guard.decisions.outage import LASTING_SECONDS, known_broken, says_leaderless
 from quorumshift.guard.decisions.rules import RULES
 from quorumshift.guard.decisions.verdict import started_nodes
-from quorumshift.guard.model.memory import Poll
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import ServiceTasks
 
 RESCUED = "The cluster is down, and this node's data is on a persistent volume."
 
 
-def is_due(poll: Poll) -> bool:
+def is_due(poll: PollState) -> bool:
     """Whether the outage has outlasted an election, and ECS could show the last release."""
     releases = [step.at for step in poll.steps[-1:] if step.kind is StepKind.RELEASE]
     return poll.at - max([poll.memory.down_since or poll.at, *releases]) >= LASTING_SECONDS
 
 
-def gate_against_rescue(progress: Progress) -> Gate | None:
+def gate_against_rescue(progress: GateContext) -> Gate | None:
     """Return the first gate that applies even in an outage, such as a pause or an approval."""
     gates = closed_gates(progress, ())
     return next((gate for gate in gates if not RULES[gate.rule].lets_fix_in), None)
 
 
 def next_release(
-    observation: Observation, poll: Poll, record: Record, services: Sequence[ServiceTasks]
+    observation: Observation,
+    poll: PollState,
+    record: DeploymentRecord,
+    services: Sequence[ServiceTasks],
 ) -> Step | None:
     """Return the release that lets this execution make progress without a quorum."""
-    if gate_against_rescue(Progress(observation, poll, record)):
+    if gate_against_rescue(GateContext(observation, poll, record)):
         return None
     if record.rolls_back or record.restarts:
         step = release_broken_node(observation, services)
         if step or record.restarts or record.is_back_everywhere(observation.services):
             return step  # otherwise, a serial revert may be waiting at a healthy node
-    if not poll.memory.blameless:
+    if not poll.memory.outage_is_unrelated:
         return None
     since = poll.memory.down_since or poll.at
     names = record.judged_targets(observation.services) or record.targets
@@ -129,7 +132,7 @@ def _unprotected_tasks(observation: Observation) -> set[str]:
     return {
         node.task
         for node in observation.nodes
-        if node.task and not (is_ours(node, now) or is_pinned(node, now))
+        if node.task and not (has_our_lock(node, now) or has_external_protection(node, now))
     }
 
 
@@ -149,6 +152,8 @@ def _release_first(
         if service.name in allowed and service.version.keeps_data and task.version.keeps_data
     }
     for node in candidates:
-        if node.task in outdated & with_volume and not is_pinned(node, observation.at):
+        if node.task in outdated & with_volume and not has_external_protection(
+            node, observation.at
+        ):
             return lock_step(StepKind.RELEASE, [node], RESCUED)
     return None

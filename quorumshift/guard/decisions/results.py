@@ -23,11 +23,11 @@ from quorumshift.guard.model.actions import (
 )
 from quorumshift.guard.model.cache import Applied
 from quorumshift.guard.model.journals import Identity, Journal
-from quorumshift.guard.model.knowledge import Knowledge, Notes
-from quorumshift.guard.model.memory import MOST_ITEMS, Compared, DoneStep
+from quorumshift.guard.model.loop_context import LoopContext, Notes
+from quorumshift.guard.model.poll_state import MOST_ITEMS, Compared, DoneStep
 
 
-def after_event(known: Knowledge, applied: Applied) -> Knowledge:
+def after_event(known: LoopContext, applied: Applied) -> LoopContext:
     """Return the knowledge after an event. An execution keeps the new record in its cache."""
     cache = known.poll.cache
     return replace(
@@ -35,7 +35,7 @@ def after_event(known: Knowledge, applied: Applied) -> Knowledge:
     )
 
 
-def after_action(known: Knowledge, action: Action, result: Result) -> Knowledge:
+def after_action(known: LoopContext, action: Action, result: Result) -> LoopContext:
     """Return the knowledge after an action."""
     notes = known.notes
     poll = known.poll
@@ -51,13 +51,15 @@ def after_action(known: Knowledge, action: Action, result: Result) -> Knowledge:
             return replace(known, poll=replace(poll, cache=cache))
         case Append(value=Identity() as identity):
             poll = replace(poll, cache=poll.cache and replace(poll.cache, identity=identity))
-            return replace(known, poll=poll).with_reading(Knowledge.identity, identity)
+            return replace(known, poll=poll).with_input(LoopContext.identity, identity)
         case CompareCopies() if result.value:
             copies = Compared.after(
                 poll.memory.copies, result.value, known.observation.facts, result.at
             )
             return replace(
-                known, poll=replace(poll, memory=replace(poll.memory, copies=copies)), pause=0
+                known,
+                poll=replace(poll, memory=replace(poll.memory, copies=copies)),
+                next_round_seconds=0,
             )
         case _:
             notes = _notes_after(notes, action, result)
@@ -82,7 +84,7 @@ def _notes_after(notes: Notes, action: Action, result: Result) -> Notes:
     return notes
 
 
-def _after_step(known: Knowledge, action: TakeStep, at: float) -> Knowledge:
+def _after_step(known: LoopContext, action: TakeStep, at: float) -> LoopContext:
     """Add the step to the poll, unless it only repeats one that ECS or Raft does not show yet."""
     steps = known.poll.steps
     done = DoneStep(
@@ -94,16 +96,20 @@ def _after_step(known: Knowledge, action: TakeStep, at: float) -> Knowledge:
         known.decision.move.rescues,
     )
     if steps and replace(steps[-1], at=at) == done:
-        return replace(known, pause=pacing.pause_after(steps[-1], at))
-    return replace(known, poll=replace(known.poll, steps=(*steps, done)[-MOST_ITEMS:]), pause=0)
+        return replace(known, next_round_seconds=pacing.pause_after(steps[-1], at))
+    return replace(
+        known, poll=replace(known.poll, steps=(*steps, done)[-MOST_ITEMS:]), next_round_seconds=0
+    )
 
 
-def _after_failed_step(known: Knowledge, action: TakeStep, error: Exception) -> Knowledge:
+def _after_failed_step(known: LoopContext, action: TakeStep, error: Exception) -> LoopContext:
     """Note why the step has failed. A refusal, or a failure that lasts, gets its rule."""
     why = f"{action.step.kind} {action.node} failed: {error}"
     known = known.with_notes(replace(known.notes, failed=(*known.notes.failed, why)))
     poll = replace(known.poll, waits_for=why)
     is_lasting = action.cluster.at - poll.memory.progress_at >= pacing.LONGEST_POLL
     if is_lasting or isinstance(error, ChangeRefused):
-        return replace(known, poll=replace(poll, rule=Rule.STEP_REFUSED), pause=pacing.BUSY)
-    return replace(known, poll=poll, pause=pacing.RETRY)
+        return replace(
+            known, poll=replace(poll, rule=Rule.STEP_REFUSED), next_round_seconds=pacing.BUSY
+        )
+    return replace(known, poll=poll, next_round_seconds=pacing.RETRY)

@@ -13,10 +13,10 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.request import CURRENT, Request
 from quorumshift.guard.decisions.requests import FOLLOW, goes_back
 from quorumshift.guard.model.actions import Deploy, Register, RegisterUnpinned, RegisterWithImage
-from quorumshift.guard.model.memory import Poll
-from quorumshift.guard.model.record import Record
-from quorumshift.guard.model.services import Services, ServiceState, Target, select
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import DeploymentRecord
+from quorumshift.guard.model.services import EcsDeploymentRef, Services, ServiceState, select
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.versions import Versions
 
 
@@ -29,8 +29,8 @@ def wanted_revisions(data: DeployState, services: Services) -> Mapping[str, str 
         return {}
     if data.request.restart:
         return {data.request.restart: revision.new}
-    if revision.beside:
-        back = {first.name: revision.new, **revision.beside}
+    if revision.other_revisions:
+        back = {first.name: revision.new, **revision.other_revisions}
         return {name: back[name] for name in revision.setups or back}
     wanted: dict[str, str | Register] = {first.name: revision.new}
     for service in others:
@@ -43,19 +43,19 @@ def wanted_revisions(data: DeployState, services: Services) -> Mapping[str, str 
 
 def first_deployments(
     data: DeployState,
-    state: State,
+    state: GuardState,
     services: Services,
     revisions: Mapping[str, str],
     *,
     is_retry: bool,
-) -> dict[str, Deploy | Target]:
+) -> dict[str, Deploy | EcsDeploymentRef]:
     """Return for each service the action that deploys its revision (ARN), or the deployment that an
     earlier try of this execution has made."""
     withdrawn = state.record.withdrawn if state.record else {}
     setups = {name: version.setup for name, version in withdrawn.items()} or data.revision.setups
     began = datetime.fromisoformat(data.execution.start_time).timestamp()
     by_name = {service.name: service for service in services}
-    planned: dict[str, Deploy | Target] = {}
+    planned: dict[str, Deploy | EcsDeploymentRef] = {}
     for name, revision in revisions.items():
         primary = by_name[name].primary
         if is_retry and primary.at >= began and primary.revision == revision:
@@ -66,45 +66,49 @@ def first_deployments(
     return planned
 
 
-def _withdrawn(state: State, services: Services) -> Versions:
+def _withdrawn(state: GuardState, services: Services) -> Versions:
     """Return what a hold has taken back from its untouched services."""
     return state.record.withdrawn if state.record and state.record.holds(services) else {}
 
 
-def updated_by_tool(state: State, services: Services) -> list[ServiceState]:
+def updated_by_tool(state: GuardState, services: Services) -> list[ServiceState]:
     """Return the services that somebody else has updated so far."""
     names = state.changed(services).keys() - _withdrawn(state, services).keys()
     return select(services, names)
 
 
-def newly_updated(last: Poll, record: Record, services: Services) -> list[ServiceState]:
+def newly_updated(
+    last: PollState, record: DeploymentRecord, services: Services
+) -> list[ServiceState]:
     """Return the services that somebody else has updated since the last poll."""
-    if record.rolls_back or not record.foreign:
+    if record.rolls_back or not record.started_externally:
         return []
     return [
         service
         for service in services
-        if service.replaced and service.primary.id not in record.bad
+        if service.replaced and service.primary.id not in record.failed_deployment_ids
         if last.memory.targets.get(service.name) != service.primary
     ]
 
 
 def followed_change(
-    state: State, services: Services, *, automatic: bool
+    state: GuardState, services: Services, *, automatic: bool
 ) -> tuple[str, str | Register]:
     """Return the old and the new revision of the first service that somebody else deploys. Only the
     operator goes on with a bad version."""
     changed = state.changed(services)
     last = state.record
     candidates = services
-    if last and last.bad and not last.is_finished and automatic:
-        sound = (service for service in services if service.primary.id not in last.bad)
+    if last and last.failed_deployment_ids and not last.is_finished and automatic:
+        sound = (
+            service for service in services if service.primary.id not in last.failed_deployment_ids
+        )
         candidates = [
             service for service in sound if service.name in changed or last.is_back(service)
         ] or services
     updated = select(candidates, changed) or candidates[:1]
     # The tool may be about to replace a leftover, so prefer one of its own deployments.
-    leftovers = [*last.targets.values(), *last.back.values()] if last else []
+    leftovers = [*last.targets.values(), *last.rollback_deployments.values()] if last else []
     first = min(updated, key=lambda service: service.primary in leftovers)
     new = _withdrawn(state, services).get(first.name, first.primary).revision
     return state.good[first.name].revision, RegisterUnpinned(new) if state.asks_for_tag(
@@ -112,7 +116,9 @@ def followed_change(
     ) else new
 
 
-def versions_beside(stored: State, services: Services, request: Request, revision: str) -> Versions:
+def versions_beside(
+    stored: GuardState, services: Services, request: Request, revision: str
+) -> Versions:
     """Return the good version in which the first service ran ``revision`` (ARN). Empty unless the
     request goes back to that."""
     first = services[0]
@@ -125,7 +131,9 @@ def versions_beside(stored: State, services: Services, request: Request, revisio
     )
 
 
-def edits_first_service(stored: State, services: Services, request: Request, revision: str) -> bool:
+def edits_first_service(
+    stored: GuardState, services: Services, request: Request, revision: str
+) -> bool:
     """Whether the request names a ``revision`` (ARN) whose settings other services may lack."""
     if len(services) == 1 or request.task_definition in (None, CURRENT):
         return False
@@ -140,7 +148,7 @@ def changing(services: Services, versions: Versions) -> list[str]:
     return [one.name for one in services if one.name not in kept]
 
 
-def previous(stored: State, services: Services) -> str:
+def previous(stored: GuardState, services: Services) -> str:
     """Return the first service's revision (ARN) in the version that a rollback deploys; empty: none
     is stored."""
     return next((one[services[0].name].revision for one in stored.ways_back(services)), "")

@@ -10,17 +10,17 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.guard.model import setups
+from quorumshift.guard.model import service_settings
 from quorumshift.guard.model.actions import Abandon, Deploy, RegisterVersion
 from quorumshift.guard.model.events import Outcome
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import ServiceState
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 
 def send_back(
-    state: State,
-    record: Record,
+    state: GuardState,
+    record: DeploymentRecord,
     service: ServiceState,
     percentages: Mapping[str, Any],
     *,
@@ -34,7 +34,7 @@ def send_back(
     would lose the quorum: whoever deployed may have reset them.
     """
     good = record.good(service.name)
-    is_bad = service.primary.id in record.bad
+    is_bad = service.primary.id in record.failed_deployment_ids
     is_unsafe = (is_bad and has_twins and service.runs_twice) or (percentages and service.replaced)
     abandon = Abandon(node=service.name, why=record.message)
     if record.is_back(service) and not is_unsafe:
@@ -61,7 +61,9 @@ def attempts(
     if deploy is None:
         return [(action, ())]
     planned: list[tuple[Abandon | Deploy, tuple[str, ...]]] = [(action, ())]
-    for omitted in setups.omissions(deploy.parameters, restores_revision=restores_revision):
+    for omitted in service_settings.omissions(
+        deploy.parameters, restores_revision=restores_revision
+    ):
         kept = {name: value for name, value in deploy.parameters.items() if name not in omitted}
         planned.append((replace(deploy, parameters=kept), omitted))
     return planned

@@ -13,17 +13,17 @@ from quorumshift.guard.decisions.duties import (
     all_clear,
     backups,
     deployment,
-    idle,
     observing,
+    reconciler,
     repair,
     reports,
     steps,
     unfollowed,
     warnings,
 )
-from quorumshift.guard.model.knowledge import Knowledge, Notes
-from quorumshift.guard.model.plan import Duty
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.duty_result import Duty
+from quorumshift.guard.model.loop_context import LoopContext, Notes
+from quorumshift.guard.model.state import GuardState
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,16 +32,16 @@ class Routine:
     ``None``: the error is raised. ``takes_steps``: whether ``WITHOUT_TABLE`` follows then."""
 
     duties: tuple[Duty, ...]
-    after_error: Callable[[Knowledge, Exception], Knowledge | None] = lambda known, error: None
+    after_error: Callable[[LoopContext, Exception], LoopContext | None] = lambda known, error: None
     takes_steps: bool = True
 
 
 _CARRY_OUT = (steps.take_step, steps.renew_locks, steps.compare_copies, steps.store_members)
 _KEEP_STATE = (
     reports.report_unlock,
-    idle.update_state,
+    reconciler.update_state,
     reports.report_late_failure,
-    idle.save_state,
+    reconciler.save_state,
 )
 
 POLL = Routine(
@@ -87,26 +87,26 @@ WATCH = Routine((repair.end_watch, *_KEEP_STATE, repair.watch_again))
 
 EVENT = Routine(
     (
-        idle.remove_dead_voters,
-        idle.leave_to_execution,
-        idle.share_observation,
-        idle.bootstrap,
+        reconciler.remove_dead_voters,
+        reconciler.leave_to_execution,
+        reconciler.share_observation,
+        reconciler.bootstrap,
         steps.take_shared_steps,
         steps.renew_locks,
-        idle.forget_emptied_cluster,
-        idle.obey_older_acceptance,
+        reconciler.forget_emptied_cluster,
+        reconciler.obey_older_acceptance,
         steps.store_members,
         *_KEEP_STATE,
-        idle.report_lost_members,
-        idle.undo_drain,
+        reconciler.report_lost_members,
+        reconciler.undo_drain,
         unfollowed.wait_to_confirm_failure,
         unfollowed.end_hold,
         unfollowed.report_end_of_hold,
         unfollowed.end_orphan,
         unfollowed.report_orphan,
         unfollowed.start_following,
-        idle.start_repair_or_watch,
-        idle.replace_due_nodes,
+        reconciler.start_repair_or_watch,
+        reconciler.replace_due_nodes,
     )
 )
 
@@ -119,8 +119,8 @@ SCHEDULE = Routine(
         all_clear.report_ends,
         reports.report_health,
         reports.measure_tolerance,
-        idle.store_log_position,
-        idle.finish_replacement,
+        reconciler.store_log_position,
+        reconciler.finish_replacement,
         backups.end_series,
         backups.report_missing,
     )
@@ -129,7 +129,7 @@ SCHEDULE = Routine(
 OBSERVE = Routine(
     (
         observing.forget_identity,
-        idle.share_observation,
+        reconciler.share_observation,
         observing.start_observing,
         observing.report_due_nodes,
     ),
@@ -163,13 +163,15 @@ WITHOUT_TABLE = Routine((steps.take_shared_steps, steps.renew_locks))
 """Needs only ECS and the nodes. It also follows each round in which a service has not answered."""
 
 
-def without_table(known: Knowledge, allowed: tuple[StepKind, ...]) -> Knowledge:
+def without_table(known: LoopContext, allowed: tuple[StepKind, ...]) -> LoopContext:
     """Return what ``WITHOUT_TABLE`` begins with. ``allowed``: the kinds of steps that it takes."""
     notes = Notes(allowed_steps=allowed, has_renewed=known.notes.has_renewed)
     identity = (
         known.poll.cache.identity
         if known.poll.cache
-        else known.readings.get(Knowledge.identity.name)
+        else known.inputs.get(LoopContext.identity.name)
     )
     known = known.next_round().with_notes(notes)
-    return known.with_reading(Knowledge.state, State()).with_reading(Knowledge.identity, identity)
+    return known.with_input(LoopContext.state, GuardState()).with_input(
+        LoopContext.identity, identity
+    )

@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from enum import Flag, auto
 from typing import TYPE_CHECKING
 
-from quorumshift.domain.deployment.approval import TRAFFIC, Pause
+from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
 from quorumshift.domain.rules import Phase, Rule
 from quorumshift.domain.text import and_list
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import Node
-    from quorumshift.guard.decisions.gates import Progress
-    from quorumshift.guard.decisions.nodes import Cluster
+    from quorumshift.guard.decisions.gates import GateContext
+    from quorumshift.guard.decisions.nodes import ReplacementPlanner
 
 
 class During(Flag):
@@ -58,8 +58,8 @@ class Row:
 class ForAllNodes(Row):
     """A gate. ``sentence`` is asked only if it ``holds``."""
 
-    holds: Callable[[Progress], object]
-    sentence: Callable[[Progress], str]
+    holds: Callable[[GateContext], object]
+    sentence: Callable[[GateContext], str]
     during: During = During.DEPLOYMENT
 
 
@@ -67,7 +67,7 @@ class ForAllNodes(Row):
 class ForOneNode(Row):
     """A rule for one due node. Its sentence is what the cluster lacks, which ``nodes`` words."""
 
-    holds: Callable[[Cluster, Node], object]
+    holds: Callable[[ReplacementPlanner, Node], object]
 
 
 RULES: dict[Rule, Row] = {
@@ -212,7 +212,7 @@ def row_of(rule: Rule | None) -> Row:
     return RULES[rule] if rule else _NO_RULE
 
 
-def place_of(pause: Pause) -> str:
+def place_of(pause: ApprovalPoint) -> str:
     """Say where a rolling deployment waits for this approval."""
     return (
         "before replacing the first node" if pause is TRAFFIC else "after replacing the first node"

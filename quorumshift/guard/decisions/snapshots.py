@@ -16,14 +16,16 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.change.continuation import earlier_part
 from quorumshift.guard.decisions.requests import FOLLOW, awaits_fix, is_repair_by_request
 from quorumshift.guard.model.actions import SaveSnapshot
-from quorumshift.guard.model.memory import Poll
+from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.services import Services
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 _RETRY_SECONDS = 120.0
 
 
-def keeps_earlier_snapshot(data: DeployState, state: State, services: Services, now: float) -> bool:
+def keeps_earlier_snapshot(
+    data: DeployState, state: GuardState, services: Services, now: float
+) -> bool:
     """Whether an earlier deployment has saved the data, and a node has had its change since. Then
     that snapshot is the one to keep."""
     last = state.record
@@ -39,7 +41,10 @@ def keeps_earlier_snapshot(data: DeployState, state: State, services: Services, 
             for service in services
             for task in service.tasks
         )
-    return last.foreign and earlier_part(state, services, state.changed(services), now) is not None
+    return (
+        last.started_externally
+        and earlier_part(state, services, state.changed(services), now) is not None
+    )
 
 
 def snapshot_action(data: DeployState, seconds: float) -> SaveSnapshot:
@@ -53,7 +58,7 @@ def snapshot_action(data: DeployState, seconds: float) -> SaveSnapshot:
     )
 
 
-def is_due(poll: Poll, last: SavedSnapshot | None) -> bool:
+def is_due(poll: PollState, last: SavedSnapshot | None) -> bool:
     """Whether the execution tries its snapshot again after this poll."""
     if poll.rule is not Rule.SNAPSHOT or last is None:
         return False
@@ -62,12 +67,12 @@ def is_due(poll: Poll, last: SavedSnapshot | None) -> bool:
     return is_outdated(last, poll)
 
 
-def is_outdated(snapshot: SavedSnapshot, poll: Poll) -> bool:
+def is_outdated(snapshot: SavedSnapshot, poll: PollState) -> bool:
     """Whether the deployment has waited since this snapshot, and needs another. If a node has
     been replaced meanwhile, another would overwrite the only copy from before the new version."""
     return snapshot.at == poll.memory.outdated_snapshot and not has_begun(poll)
 
 
-def has_begun(poll: Poll) -> bool:
+def has_begun(poll: PollState) -> bool:
     """Whether a node has been touched, so that a new snapshot might have the new version's data."""
     return bool(poll.memory.checked) or any(step.kind is not StepKind.LOCK for step in poll.steps)

@@ -15,9 +15,9 @@ from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.advice import nodes_in_the_way
 from quorumshift.guard.decisions.outage import LASTING_SECONDS
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
-from quorumshift.guard.model.memory import Memory
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.observation import Observation
+from quorumshift.guard.model.poll_state import PollHistory
 
 RESTART_SECONDS = 180.0
 """How long one node's restart may explain why no declared node is ready."""
@@ -33,19 +33,19 @@ _COMMANDS = {
 }
 
 
-def is_outage(observation: Observation, memory: Memory) -> bool:
+def is_outage(observation: Observation, memory: PollHistory) -> bool:
     """Whether the cluster rejects writes, or has been down for longer than an election takes."""
     now = observation.at
     is_down = now - (memory.down_since or now) >= LASTING_SECONDS
     return is_down or stays_unready(memory, now) or bool(alarms(observation.facts.observation))
 
 
-def stays_unready(memory: Memory, now: float) -> bool:
+def stays_unready(memory: PollHistory, now: float) -> bool:
     """Whether no declared node has been ready for longer than a restart takes."""
     return now - (memory.none_ready_since or now) >= RESTART_SECONDS
 
 
-def advice(observation: Observation, memory: Memory, gate: Gate | None, move: Move) -> str:
+def advice(observation: Observation, memory: PollHistory, gate: Gate | None, move: Move) -> str:
     """Return how to unblock the deployment, or an empty string if it isn't prolonging an outage."""
     if stays_unready(memory, observation.at):
         # The new node may only be loading its data, so ``nextCommand`` must not offer this.

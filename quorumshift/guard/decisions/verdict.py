@@ -29,8 +29,8 @@ from quorumshift.domain.deployment.poll import (
     failure_limit,
     first_fault,
 )
-from quorumshift.domain.handover.facts import Facts
-from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
+from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import and_list, comma_list
@@ -40,14 +40,20 @@ from quorumshift.guard.decisions.outage import (
     LASTING_SECONDS,
     Outage,
     has_no_ready_node,
-    is_echo,
     is_of_old_nodes,
+    may_be_cluster_wide_unreadiness,
 )
 from quorumshift.guard.decisions.rules import row_of
 from quorumshift.guard.decisions.waits import counts_against, has_waited, shares_trouble
-from quorumshift.guard.model.memory import Loading, Memory, Poll, Steady, Trouble
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.record import LAG_SECONDS, Record, Status
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.poll_state import (
+    Loading,
+    PollHistory,
+    PollState,
+    Steady,
+    UnhealthyPeriod,
+)
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import deployment_ids, select, why_twins
 
 HELD = "DeploymentHeld"
@@ -75,7 +81,9 @@ _RENEWAL_SECONDS = 180.0
 _READ_LOG = "Run `quorumshift report` to see the task's logs, then fix the image and deploy again."
 
 
-def new_nodes(observation: Observation, record: Record, memory: Memory) -> tuple[Node, ...]:
+def new_nodes(
+    observation: Observation, record: DeploymentRecord, memory: PollHistory
+) -> tuple[Node, ...]:
     """Return the nodes of the new version. Until ECS shows a deployment, all its service's tasks
     look current."""
     names = record.targets.keys() & memory.targets.keys()
@@ -83,7 +91,9 @@ def new_nodes(observation: Observation, record: Record, memory: Memory) -> tuple
     return tuple(observation.nodes_of(tasks))
 
 
-def restored_nodes(observation: Observation, record: Record, memory: Memory) -> tuple[Node, ...]:
+def restored_nodes(
+    observation: Observation, record: DeploymentRecord, memory: PollHistory
+) -> tuple[Node, ...]:
     """Return the nodes that have started for a rollback. ECS's own keeps the old tasks."""
     tasks = {
         task.arn
@@ -96,13 +106,15 @@ def restored_nodes(observation: Observation, record: Record, memory: Memory) -> 
     return tuple(observation.nodes_of(tasks))
 
 
-def started_nodes(observation: Observation, record: Record, memory: Memory) -> tuple[Node, ...]:
+def started_nodes(
+    observation: Observation, record: DeploymentRecord, memory: PollHistory
+) -> tuple[Node, ...]:
     """Return the nodes that have started for this execution, in whichever direction it goes."""
     find = restored_nodes if record.rolls_back else new_nodes
     return find(observation, record, memory)
 
 
-def remember_cluster(last: Poll, observation: Observation) -> Memory:
+def remember_cluster(last: PollState, observation: Observation) -> PollHistory:
     """Add to the memory who is healthy, who leads, and how many tasks are outdated. A task of an
     unfinished deployment may be what unsettles the cluster, so then only the others count."""
     facts = observation.facts
@@ -129,7 +141,7 @@ def remember_cluster(last: Poll, observation: Observation) -> Memory:
     )
 
 
-def remember_silence(memory: Memory, observation: Observation) -> Memory:
+def remember_silence(memory: PollHistory, observation: Observation) -> PollHistory:
     """Add since when each task has not answered. One that is silent from the first observation on
     gets only the time in which the cluster must stabilise."""
     before = memory.silent_since
@@ -140,13 +152,13 @@ def remember_silence(memory: Memory, observation: Observation) -> Memory:
 
 
 def _remember_voters(
-    memory: Memory, observation: Observation, healthy: set[str], unproven: set[str]
-) -> Memory:
+    memory: PollHistory, observation: Observation, healthy: set[str], unproven: set[str]
+) -> PollHistory:
     """Add which proven tasks are healthy voters, and since when that has not changed."""
     cluster = observation.facts.observation
     now = observation.at
     voters = tuple(sorted(healthy - unproven))
-    is_down = not (healthy or unproven or is_echo(cluster))
+    is_down = not (healthy or unproven or may_be_cluster_wide_unreadiness(cluster))
     before = memory.interrupted
     memory = replace(memory, interrupted=None)
     if before and before.voters == voters:  # only we have missed a reply
@@ -159,8 +171,12 @@ def _remember_voters(
 
 
 def _remember_leader(
-    memory: Memory, last: Poll, observation: Observation, healthy: set[str], unproven: set[str]
-) -> Memory:
+    memory: PollHistory,
+    last: PollState,
+    observation: Observation,
+    healthy: set[str],
+    unproven: set[str],
+) -> PollHistory:
     """Add the leader and its term. A change counts as an election, unless a transfer, an unproven
     task or the loss of the last leader explains it."""
     facts = observation.facts
@@ -178,7 +194,7 @@ def _remember_leader(
     return memory
 
 
-def _sole_copies(memory: Memory, facts: Facts) -> dict[str, tuple[str, ...]]:
+def _sole_copies(memory: PollHistory, facts: ClusterAnalysis) -> dict[str, tuple[str, ...]]:
     """Return the data that only one member has, by Raft id. An unreachable one keeps its entry."""
     if not (members := [node for node in facts.observation.nodes if node.raft_id]):
         return dict(memory.sole_copies)
@@ -190,7 +206,7 @@ def _sole_copies(memory: Memory, facts: Facts) -> dict[str, tuple[str, ...]]:
     }
 
 
-def _expected_places(memory: Memory, observation: Observation) -> dict[str, tuple[int, ...]]:
+def _expected_places(memory: PollHistory, observation: Observation) -> dict[str, tuple[int, ...]]:
     """Return where each old node had unreplicated data when it was last healthy and locked. An
     operator who unlocks a node may be moving its files."""
     places = dict(memory.data_places)
@@ -204,7 +220,7 @@ def _expected_places(memory: Memory, observation: Observation) -> dict[str, tupl
     return {name: expected for name, expected in places.items() if expected}
 
 
-def remember_loading(memory: Memory, observation: Observation) -> Memory:
+def remember_loading(memory: PollHistory, observation: Observation) -> PollHistory:
     """Add whether a new node is on its way: its log grows while it lags, or ECS lets it run while
     its health check has not passed yet. One that only keeps silent cannot be told from a hang."""
     facts = observation.facts
@@ -227,29 +243,31 @@ def remember_loading(memory: Memory, observation: Observation) -> Memory:
 
 
 def remember_outage(
-    memory: Memory, observation: Observation, record: Record, outage: Outage | None
-) -> Memory:
+    memory: PollHistory, observation: Observation, record: DeploymentRecord, outage: Outage | None
+) -> PollHistory:
     """Add whether an outage of static nodes is none of the version's doing: it began before the
     version had a member, or is that of the old nodes. Call it before ``down_since`` is set."""
     untouched = (
         _has_no_member(new_nodes(observation, record, memory), memory) and not memory.checked
     )
-    began_before = memory.blameless or (memory.down_since is None and untouched)
+    began_before = memory.outage_is_unrelated or (memory.down_since is None and untouched)
     reached = record.forward_targets or record.before
     of_old_nodes = is_of_old_nodes(observation.facts.observation, observation.tasks, reached)
     if not (outage and (began_before or of_old_nodes)):
-        return replace(memory, blameless=False)
+        return replace(memory, outage_is_unrelated=False)
     bake = memory.bake if memory.bake and memory.bake.done else None
-    return replace(memory, blameless=True, bake=bake, elections=())
+    return replace(memory, outage_is_unrelated=True, bake=bake, elections=())
 
 
-def is_old_version_down(memory: Memory, observation: Observation, record: Record) -> bool:
+def is_old_version_down(
+    memory: PollHistory, observation: Observation, record: DeploymentRecord
+) -> bool:
     """Whether the cluster is in an outage on the version that a rollback would restore.
 
     If no node responds, the guard's own network may be at fault. That only counts once the operator
     has confirmed the outage by unlocking nodes.
     """
-    if not memory.blameless or memory.down_since is None:
+    if not memory.outage_is_unrelated or memory.down_since is None:
         return False
     has_other_version = record.follows_other_version(observation.services)
     is_reachable = bool(observation.responding)
@@ -258,8 +276,8 @@ def is_old_version_down(memory: Memory, observation: Observation, record: Record
 
 
 def remember_version(
-    memory: Memory, observation: Observation, record: Record, gap: float
-) -> Memory:
+    memory: PollHistory, observation: Observation, record: DeploymentRecord, gap: float
+) -> PollHistory:
     """Add how the new nodes are. ``gap``: seconds since the observation before."""
     facts = observation.facts
     new = new_nodes(observation, record, memory)
@@ -269,12 +287,14 @@ def remember_version(
     bystanders = {node.task for node in judged if _only_lacks_a_leader(node, facts)}
     troubles = _troubles_that_count(memory, observation, new)
     for task in {*missed} & {*memory.missed}:  # one alone may be a reply that only we have missed
-        before = troubles.get(task, Trouble())
+        before = troubles.get(task, UnhealthyPeriod())
         count = before.observations if task in bystanders else before.observations + 1
-        troubles[task] = Trouble(before.seconds + min(gap, _LONGEST_GAP), count, observation.at)
+        troubles[task] = UnhealthyPeriod(
+            before.seconds + min(gap, _LONGEST_GAP), count, observation.at
+        )
     return replace(
         memory,
-        troubles=troubles,
+        unhealthy_periods=troubles,
         missed=missed,
         old_missed_at=_old_missed_at(memory, observation, new),
         earlier_alarms=_earlier_alarms(memory, facts, record, new),
@@ -282,25 +302,27 @@ def remember_version(
     )
 
 
-def _nodes_to_judge(memory: Memory, observation: Observation, new: Sequence[Node]) -> list[Node]:
+def _nodes_to_judge(
+    memory: PollHistory, observation: Observation, new: Sequence[Node]
+) -> list[Node]:
     """Return the new nodes whose health now says something about their version."""
     facts = observation.facts
     if not observation.responding:
         return []  # the fault may be that of our network
     # While one is away, a declared node's no may be about that one.
-    excused = memory.blameless or _is_a_node_away(facts)
+    excused = memory.outage_is_unrelated or _is_a_node_away(facts)
     unexcused = (node for node in new if not (excused and node.report))
     return [node for node in unexcused if not shares_trouble(node, observation, new)]
 
 
 def _troubles_that_count(
-    memory: Memory, observation: Observation, new: Sequence[Node]
-) -> dict[str, Trouble]:
+    memory: PollHistory, observation: Observation, new: Sequence[Node]
+) -> dict[str, UnhealthyPeriod]:
     """Return the recent troubles, by task. While a declared node is away, those of the new nodes
     that answer are dropped."""
     troubles = {
         task: trouble
-        for task, trouble in memory.troubles.items()
+        for task, trouble in memory.unhealthy_periods.items()
         if observation.at - trouble.at < _FORGOTTEN_SECONDS
     }
     if _is_a_node_away(observation.facts):
@@ -310,7 +332,7 @@ def _troubles_that_count(
 
 
 def _earlier_alarms(
-    memory: Memory, facts: Facts, record: Record, new: Sequence[Node]
+    memory: PollHistory, facts: ClusterAnalysis, record: DeploymentRecord, new: Sequence[Node]
 ) -> tuple[str, ...] | None:
     """Return the cluster's alarms that are not the new version's fault; ``None``: not known yet."""
     has_no_member = _has_no_member(new, memory)
@@ -321,19 +343,23 @@ def _earlier_alarms(
     return memory.earlier_alarms
 
 
-def _old_missed_at(memory: Memory, observation: Observation, new: Sequence[Node]) -> float | None:
+def _old_missed_at(
+    memory: PollHistory, observation: Observation, new: Sequence[Node]
+) -> float | None:
     """Return when a locked voter of the old version last missed a reply, unless it is forgotten."""
     unreachable = (node for node in observation.nodes if not (node.report or node in new))
-    if any(node.task in memory.voted and is_ours(node, observation.at) for node in unreachable):
+    if any(
+        node.task in memory.voted and has_our_lock(node, observation.at) for node in unreachable
+    ):
         return observation.at
     last = memory.old_missed_at
     return last if last is not None and observation.at - last < _FORGOTTEN_SECONDS else None
 
 
-def _only_lacks_a_leader(node: Node, facts: Facts) -> bool:
+def _only_lacks_a_leader(node: Node, facts: ClusterAnalysis) -> bool:
     """Whether the whole cluster has no leader, and this node is not the one that raises the
     term."""
-    if not facts.health.why_leaderless or not node.report or node.report.complaint:
+    if not facts.health.why_leaderless or not node.report or node.report.unhealthy_reason:
         return False
     others = (
         voter.report for voter in facts.observation.voters if voter is not node and voter.report
@@ -341,29 +367,31 @@ def _only_lacks_a_leader(node: Node, facts: Facts) -> bool:
     return any(report.term >= node.report.term for report in others)
 
 
-def _is_a_node_away(facts: Facts) -> bool:
+def _is_a_node_away(facts: ClusterAnalysis) -> bool:
     """Whether a declared node has no task, or one that has never been ready."""
     cluster = facts.observation
-    back = sum(node in facts.health.healthy or is_ours(node, cluster.at) for node in cluster.nodes)
+    back = sum(
+        node in facts.health.healthy or has_our_lock(node, cluster.at) for node in cluster.nodes
+    )
     return cluster.declared and back < cluster.desired
 
 
-def _has_no_member(new: Sequence[Node], memory: Memory) -> bool:
+def _has_no_member(new: Sequence[Node], memory: PollHistory) -> bool:
     return not any(node.raft_id or node.task in memory.voted for node in new)
 
 
-def _cluster_alarms(facts: Facts) -> tuple[str, ...]:
+def _cluster_alarms(facts: ClusterAnalysis) -> tuple[str, ...]:
     reports = (node.report for node in facts.observation.voters if node.report)
     return tuple(sorted({alarm for report in reports for alarm in report.alarms}))
 
 
 def find_fault(
-    poll: Poll, observation: Observation, record: Record, limits: Limits
+    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
 ) -> DeploymentAssessment | None:
     """Return why the deployment, or its rollback, cannot go on; ``None``: it can."""
     if observation.unlock:
         return _fault_if_past_deadline(poll, observation, record, limits)
-    if record.status is not Status.RUNNING:
+    if record.status is not RecordStatus.RUNNING:
         bad = first_fault(poll)  # the version has been judged, but the rollback's tasks may fail
     else:
         # An irreversible version that has every node can only be finished, once it has baked.
@@ -377,21 +405,25 @@ def find_fault(
 
 
 def _faults_of_version(
-    poll: Poll, observation: Observation, record: Record, limits: Limits
+    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
 ) -> Iterator[DeploymentAssessment]:
     """Yield what speaks against the deployment. The first one is reported."""
     memory = poll.memory
     facts = observation.facts
     since = memory.unsupported_since
     lasting = since is not None and observation.at - since >= facts.policy.stabilisation_seconds
-    if (lasting or record.unfit) and not limits.managed and (twins := why_twins(observation.tasks)):
+    if (
+        (lasting or record.unguardable_reason)
+        and not limits.managed
+        and (twins := why_twins(observation.tasks))
+    ):
         yield fault(
             TWINS,
             twins,
             "Set minimumHealthyPercent to 0 and maximumPercent to 100 in your service definition.",
         )
-    if record.unfit:
-        yield fault("DeploymentRefused", record.unfit)
+    if record.unguardable_reason:
+        yield fault("DeploymentRefused", record.unguardable_reason)
     if record.repeats:
         yield fault(
             HELD,
@@ -430,7 +462,7 @@ def _faults_of_version(
 
 
 def _faults_of_new_nodes(
-    poll: Poll, observation: Observation, record: Record
+    poll: PollState, observation: Observation, record: DeploymentRecord
 ) -> Iterator[DeploymentAssessment]:
     """Yield the crashes, hangs, alarms and elections that count against the new version."""
     memory = poll.memory
@@ -448,7 +480,7 @@ def _faults_of_new_nodes(
             cause = f"a new task{where} stopped after it {after}: {failure.reason}{code}"
             yield fault("VoterCrashed", cause, _READ_LOG)
     for node in new_nodes(observation, record, memory):
-        trouble = memory.troubles.get(str(node.task))
+        trouble = memory.unhealthy_periods.get(str(node.task))
         if trouble and trouble.seconds >= facts.policy.settle_deadline_seconds:
             why = facts.health.complaints.get(node.address) or "is not following a leader"
             cause = f"the new {facts.observation.noun} {node.address} was unhealthy for"
@@ -482,13 +514,13 @@ def _dead_voters(observation: Observation) -> set[str]:
 
 
 def _faults_of_copies(
-    memory: Memory, observation: Observation, record: Record
+    memory: PollHistory, observation: Observation, record: DeploymentRecord
 ) -> Iterator[DeploymentAssessment]:
     """Yield a fault if a new node lacks room, or the copies of the data differ."""
     new = new_nodes(observation, record, memory)
     for node in new:
-        if node.report and node.report.no_room and not memory.earlier_alarms:
-            cause = f"the new node {node.address} {node.report.no_room}"
+        if node.report and node.report.no_space_reason and not memory.earlier_alarms:
+            cause = f"the new node {node.address} {node.report.no_space_reason}"
             yield fault("CopyNotWhole", cause, "Give the new version more storage.")
     comparison = current(memory.copies, observation.facts)
     if not (memory.copies and comparison and comparison.odd) or Rule.COPIES_DIFFER in record.skips:
@@ -505,7 +537,7 @@ def _faults_of_copies(
 
 
 def _faults_of_moved_data(
-    memory: Memory, observation: Observation
+    memory: PollHistory, observation: Observation
 ) -> Iterator[DeploymentAssessment]:
     """Yield a fault for each new node that doesn't use the directory with its unreplicated data."""
     for service in observation.tasks_in(memory.data_places):
@@ -520,7 +552,9 @@ def _faults_of_moved_data(
                 )
 
 
-def _faults_of_lost_data(memory: Memory, facts: Facts) -> Iterator[DeploymentAssessment]:
+def _faults_of_lost_data(
+    memory: PollHistory, facts: ClusterAnalysis
+) -> Iterator[DeploymentAssessment]:
     """Yield a fault for each voter that has stopped with the only copy of some data. The server may
     replace what is lost with an empty copy, and look healthy again."""
     for node in facts.observation.voters:
@@ -533,7 +567,7 @@ def _faults_of_lost_data(memory: Memory, facts: Facts) -> Iterator[DeploymentAss
 
 
 def _fault_if_late(
-    poll: Poll, observation: Observation, record: Record, limits: Limits
+    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
 ) -> DeploymentAssessment | None:
     """Return a fault if a node takes too long, and the version is to blame."""
     waits_for = poll.waits_for.rstrip(". ")
@@ -559,17 +593,17 @@ def _fault_if_late(
     return None
 
 
-def is_late(memory: Memory, now: float, limits: Limits) -> bool:
+def is_late(memory: PollHistory, now: float, limits: GuardSettings) -> bool:
     """Whether a node has taken longer than it may."""
     return now - memory.progress_at >= limits.node_seconds
 
 
-def is_loading(memory: Memory, now: float) -> bool:
+def is_loading(memory: PollHistory, now: float) -> bool:
     """Whether a new node has lately been on its way. Stopped, it would only load again."""
     return memory.loading is not None and now - memory.loading.at < _LOADING_SECONDS
 
 
-def awaits_spare(poll: Poll, observation: Observation) -> bool:
+def awaits_spare(poll: PollState, observation: Observation) -> bool:
     """Whether all declared nodes are ready, and only the server's word keeps the next one."""
     first = next(
         (due_node for due_node in poll.due[:1] if due_node.rule is Rule.QUORUM_NEEDS_IT), None
@@ -581,12 +615,12 @@ def awaits_spare(poll: Poll, observation: Observation) -> bool:
 
 
 def _awaits_end_of_outage(
-    poll: Poll, observation: Observation, record: Record, limits: Limits
+    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
 ) -> bool:
     """Whether the deployment waits in an outage that says nothing against its version: no node
     answers at all, or the new ones do while our locks keep it from those that are down."""
     outage = outage_of(observation, limits)
-    if not (outage and poll.memory.blameless) or record.rolls_back:
+    if not (outage and poll.memory.outage_is_unrelated) or record.rolls_back:
         return False
     if not observation.responding:
         return True
@@ -596,7 +630,7 @@ def _awaits_end_of_outage(
 
 
 def _fault_if_past_deadline(
-    poll: Poll, observation: Observation, record: Record, limits: Limits
+    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
 ) -> DeploymentAssessment | None:
     """Return why it is held. The deadline says nothing about the version."""
     bakes = len(poll.memory.baked) + bool(poll.memory.baking_task)
@@ -613,7 +647,9 @@ def _fault_if_past_deadline(
     )
 
 
-def why_held_version_fails(observation: Observation, record: Record, limits: Limits) -> str:
+def why_held_version_fails(
+    observation: Observation, record: DeploymentRecord, limits: GuardSettings
+) -> str:
     """Say what speaks against a version that is held without a fault; empty: nothing. ECS gives it
     to each node that is lost meanwhile, and no execution judges that."""
     cluster = observation.facts.observation
@@ -636,7 +672,11 @@ def why_held_version_fails(observation: Observation, record: Record, limits: Lim
         is_due = (
             task and not limits.managed and observation.at - task.created >= limits.node_seconds
         )
-        if task and not node.report and (is_ours(node, observation.at) or (is_due and node.ready)):
+        if (
+            task
+            and not node.report
+            and (has_our_lock(node, observation.at) or (is_due and node.ready))
+        ):
             return f"a new {cluster.noun} is not responding"
     return ""
 
@@ -649,13 +689,15 @@ def needs_new_tasks(observation: Observation) -> bool:
         return any(service.surges and service.outdated for service in observation.tasks)
     crowded = (service for service in observation.tasks if len(service.tasks) > service.desired)
     new = {task for service in crowded for task in service.current}
-    return any(node.task in new and not is_ours(node, observation.at) for node in cluster.voters)
+    return any(
+        node.task in new and not has_our_lock(node, observation.at) for node in cluster.voters
+    )
 
 
-def is_frozen(observation: Observation, record: Record) -> bool:
+def is_frozen(observation: Observation, record: DeploymentRecord) -> bool:
     """Whether a freeze holds this deployment up."""
     return bool(observation.frozen) and not (
-        record.ignores_freeze or record.ungated or Rule.FREEZE in record.skips
+        record.ignores_freeze or record.ignores_alarms_and_freeze or Rule.FREEZE in record.skips
     )
 
 

@@ -12,9 +12,9 @@ from quorumshift.domain.cluster.observation import Node, RaftRole
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.outage import LASTING_SECONDS
-from quorumshift.guard.model.memory import Memory, Poll
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.poll_state import PollHistory, PollState
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import SETUP
 
 _OF_PLACEMENT = {
@@ -28,21 +28,21 @@ _NO_CAPACITY = ("RESOURCE:", "EMPTY CAPACITY PROVIDER", "Capacity is unavailable
 failure reasons")."""
 
 
-def counts_against(failure: TaskFailure, record: Record) -> bool:
+def counts_against(failure: TaskFailure, record: DeploymentRecord) -> bool:
     """Whether a stopped task says something about the version."""
     may_be_its_fault = _edits_placement(record) or not _lacked_room(failure)
-    return may_be_its_fault and failure.task not in record.excused
+    return may_be_its_fault and failure.task not in record.ignored_alarms_and_tasks
 
 
 def _lacked_room(failure: TaskFailure) -> bool:
     return any(words in failure.reason for words in _NO_CAPACITY)
 
 
-def _edits_placement(record: Record) -> bool:
+def _edits_placement(record: DeploymentRecord) -> bool:
     return not _OF_PLACEMENT.isdisjoint(record.edits)
 
 
-def unplaced(poll: Poll, observation: Observation) -> list[str]:
+def unplaced(poll: PollState, observation: Observation) -> list[str]:
     """Return the services for which ECS has not started a task that the next step needs."""
     first = next((due for due in poll.due[:1] if due.rule is Rule.SUCCESSOR_NOT_READY), None)
     node = observation.facts.observation.node(first.address) if first else None
@@ -54,7 +54,7 @@ def unplaced(poll: Poll, observation: Observation) -> list[str]:
     return names
 
 
-def lacks_capacity(poll: Poll, observation: Observation) -> bool:
+def lacks_capacity(poll: PollState, observation: Observation) -> bool:
     """Whether a task is missing although none has failed. After failures, ECS's circuit breaker may
     have given up."""
     names = unplaced(poll, observation)
@@ -80,7 +80,12 @@ def shares_trouble(node: Node, observation: Observation, new: Sequence[Node]) ->
 
 
 def awaits_version(
-    poll: Poll, observation: Observation, record: Record, new: Sequence[Node], *, managed: bool
+    poll: PollState,
+    observation: Observation,
+    record: DeploymentRecord,
+    new: Sequence[Node],
+    *,
+    managed: bool,
 ) -> bool:
     """Whether a ``new`` task runs and does not become a healthy node, or the change itself may be
     why ECS places none."""
@@ -99,7 +104,7 @@ def awaits_version(
     )
 
 
-def remember_wait(memory: Memory, now: float, *, awaits: bool) -> Memory:
+def remember_wait(memory: PollHistory, now: float, *, awaits: bool) -> PollHistory:
     """Add whether the deployment waits for its version. A short interruption does not restart that
     wait, or an old node that lags now and then would keep a bad version for good."""
     if awaits:
@@ -110,13 +115,13 @@ def remember_wait(memory: Memory, now: float, *, awaits: bool) -> Memory:
     return replace(memory, unawaited_since=since)
 
 
-def has_waited(memory: Memory, now: float, seconds: float) -> bool:
+def has_waited(memory: PollHistory, now: float, seconds: float) -> bool:
     """Whether the deployment waits for its version now, and has for so long."""
     since = memory.awaited_since
     return since is not None and memory.unawaited_since is None and now - since >= seconds
 
 
-def _may_join(node: Node, poll: Poll, observation: Observation) -> bool:
+def _may_join(node: Node, poll: PollState, observation: Observation) -> bool:
     """Whether it is the turn of this task, which is no member."""
     cluster = observation.facts.observation
     if not observation.facts.known:  # no member is listed

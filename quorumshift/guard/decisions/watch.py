@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.handover.facts import Facts
-from quorumshift.guard.model.record import Record
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services
 from quorumshift.guard.model.state import WATCH_SECONDS, Watch
 
@@ -17,21 +17,21 @@ PAUSE_SECONDS = 40
 """Between two observations. A node that hangs must show in two of them."""
 
 
-def begun(record: Record, services: Services, now: float, *, no_way_back: bool) -> Watch:
+def begun(record: DeploymentRecord, services: Services, now: float, *, no_way_back: bool) -> Watch:
     """Return the watch over the tasks that have started for a deployment."""
     since = record.since
     tasks = (task for service in services for task in service.current)
     return Watch(
         deployment=record.id,
         until=now + WATCH_SECONDS,
-        irreversible=record.mark.irreversible,
+        irreversible=record.metadata.irreversible,
         voters=tuple(task.arn for task in tasks if task.wanted and task.created >= since),
         since=since,
         no_way_back=no_way_back,
     )
 
 
-def dismissed(facts: Facts) -> set[str | None]:
+def dismissed(facts: ClusterAnalysis) -> set[str | None]:
     """Return the tasks that leave on purpose: the one that ``replace`` has a successor for, and
     those that a whole cluster has no seat for, as after a scale-in. Removed, they hang or exit."""
     cluster = facts.observation
@@ -43,7 +43,7 @@ def dismissed(facts: Facts) -> set[str | None]:
     }
 
 
-def observed(watch: Watch, facts: Facts, services: Services) -> Watch | None:
+def observed(watch: Watch, facts: ClusterAnalysis, services: Services) -> Watch | None:
     """Return the watch after one observation; ``None``: it is over. A failure is remembered until
     the cluster is whole, and ECS remembers no failed task."""
     cluster = facts.observation

@@ -1,7 +1,7 @@
 """Defines the severity of each event, and which events open an alert that must be resolved.
 
 A new ``Event`` needs an entry in ``KINDS`` and a row in docs/reference/monitoring.md. A kind with
-an ``all_clear`` opens an alert, which the executor stores as a ``Trouble``. A duty resolves it with
+an ``all_clear`` opens an alert, which the executor stores as a ``OpenAlert``. A duty resolves it with
 the ``Over`` action; see ``decisions.duties.all_clear``.
 """
 
@@ -24,7 +24,7 @@ class Severity(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class AlertKind:
     """The messages of one ``event``. Teams filter by that name, so it never changes."""
 
     event: Event
@@ -39,7 +39,7 @@ class Kind:
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class OpenAlert:
     """One that was reported, first at ``since``, and has had no all-clear."""
 
     event: str
@@ -51,40 +51,40 @@ class Trouble:
 class Logged:
     """The open troubles that were reported while the table was down."""
 
-    troubles: tuple[Trouble, ...] = ()
+    troubles: tuple[OpenAlert, ...] = ()
 
 
-OUTAGE = Kind(
+OUTAGE = AlertKind(
     Event.OUTAGE,
     Severity.CRITICAL,
     all_clear="enough nodes are healthy again",
     causes=("lost-quorum-", "bootstrap-"),
 )
-FAILED_LATE = Kind(
+FAILED_LATE = AlertKind(
     Event.FAILED_LATE,
     Severity.CRITICAL,
     all_clear="no voter fails any more",
 )
-NOT_GUARDED = Kind(
+NOT_GUARDED = AlertKind(
     Event.NOT_GUARDED,
     Severity.CRITICAL,
     all_clear="the guard works again",
     causes=("cannot-observe-",),
     all_clear_if_observing="the cluster is observed",
 )
-HELD = Kind(Event.HELD, Severity.WARNING, all_clear="the hold has ended")
-NODES_DUE = Kind(Event.NODES_DUE, Severity.WARNING, all_clear="no voter is due")
-NO_SNAPSHOT = Kind(
+HELD = AlertKind(Event.HELD, Severity.WARNING, all_clear="the hold has ended")
+NODES_DUE = AlertKind(Event.NODES_DUE, Severity.WARNING, all_clear="no voter is due")
+NO_SNAPSHOT = AlertKind(
     Event.NO_SNAPSHOT,
     Severity.WARNING,
     all_clear="no daily snapshot is missing",
 )
-UNHEALTHY = Kind(
+UNHEALTHY = AlertKind(
     Event.UNHEALTHY,
     Severity.CRITICAL,
     all_clear="the Raft cluster is healthy again",
 )
-UNLOCKED = Kind(
+UNLOCKED = AlertKind(
     Event.UNLOCKED,
     Severity.WARNING,
     all_clear="the guard is back",
@@ -99,21 +99,21 @@ KINDS = (
     NODES_DUE,
     NO_SNAPSHOT,
     UNLOCKED,
-    Kind(Event.APPROVAL, Severity.WARNING),
-    Kind(Event.WAITS, Severity.WARNING),
-    Kind(Event.ROLLING_BACK, Severity.WARNING),
-    Kind(Event.ROLLED_BACK, Severity.WARNING),
-    Kind(Event.FAILED, Severity.WARNING),
-    Kind(Event.DEPLOYED_IN_PART, Severity.WARNING),
-    Kind(Event.CLEANED_UP, Severity.WARNING),
-    Kind(Event.OBSERVED_OUTAGE, Severity.WARNING),
-    Kind(Event.OBSERVED, Severity.INFO),
-    Kind(Event.STARTED, Severity.INFO),
-    Kind(Event.DELAYED, Severity.INFO),
-    Kind(Event.SUPERSEDED, Severity.INFO),
-    Kind(Event.DEPLOYED, Severity.INFO),
+    AlertKind(Event.APPROVAL, Severity.WARNING),
+    AlertKind(Event.WAITS, Severity.WARNING),
+    AlertKind(Event.ROLLING_BACK, Severity.WARNING),
+    AlertKind(Event.ROLLED_BACK, Severity.WARNING),
+    AlertKind(Event.FAILED, Severity.WARNING),
+    AlertKind(Event.DEPLOYED_IN_PART, Severity.WARNING),
+    AlertKind(Event.CLEANED_UP, Severity.WARNING),
+    AlertKind(Event.OBSERVED_OUTAGE, Severity.WARNING),
+    AlertKind(Event.OBSERVED, Severity.INFO),
+    AlertKind(Event.STARTED, Severity.INFO),
+    AlertKind(Event.DELAYED, Severity.INFO),
+    AlertKind(Event.SUPERSEDED, Severity.INFO),
+    AlertKind(Event.DEPLOYED, Severity.INFO),
 )
-OTHER = Kind(Event.OTHER, Severity.WARNING)
+OTHER = AlertKind(Event.OTHER, Severity.WARNING)
 """The kind of a stored outcome that this release doesn't recognize."""
 _BY_EVENT = {kind.event.value: kind for kind in KINDS}
 _LEGACY_TITLES = {
@@ -127,7 +127,7 @@ _LEGACY_TITLES = {
 """The titles that releases up to 0.5.0 stored for a later state to send. Never reword these."""
 
 
-def kind_of(event: str) -> Kind:
+def kind_of(event: str) -> AlertKind:
     """Look up an event's kind."""
     return _BY_EVENT.get(event, OTHER)
 
@@ -140,13 +140,13 @@ def classify(subject: str) -> Event:
     )
 
 
-def after_report(troubles: tuple[Trouble, ...], new: Trouble) -> tuple[Trouble, ...]:
+def after_report(troubles: tuple[OpenAlert, ...], new: OpenAlert) -> tuple[OpenAlert, ...]:
     """Return the open troubles after a message. One that has paged once stays marked so."""
     old = next((trouble for trouble in troubles if trouble.event == new.event), new)
-    merged = Trouble(new.event, old.since, old.has_paged or new.has_paged)
+    merged = OpenAlert(new.event, old.since, old.has_paged or new.has_paged)
     return (merged, *after_all_clear(troubles, new.event))
 
 
-def after_all_clear(troubles: tuple[Trouble, ...], event: str) -> tuple[Trouble, ...]:
+def after_all_clear(troubles: tuple[OpenAlert, ...], event: str) -> tuple[OpenAlert, ...]:
     """Return the open troubles without this one."""
     return tuple(trouble for trouble in troubles if trouble.event != event)

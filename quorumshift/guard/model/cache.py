@@ -13,9 +13,9 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import Record, Status
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import Services
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 _KEPT_SECONDS = 120.0
 
@@ -24,7 +24,7 @@ _KEPT_SECONDS = 120.0
 class Cache:
     """What an execution has last read or written. Times are epoch seconds."""
 
-    record: Record
+    record: DeploymentRecord
     identity: Identity
     read_at: float = 0.0
     """Before then the table is not asked, because it has not answered."""
@@ -59,12 +59,15 @@ class Cache:
             listed_at=self.listed_at if self.unchanged(services, now) else now,
         )
 
-    def over(self, stored: State | None) -> State:
+    def over(self, stored: GuardState | None) -> GuardState:
         """Return the stored state with the changes that it lacks, unless somebody has ended the
         deployment meanwhile. ``None``: the table cannot be read."""
         if stored is None or stored.record is None:
-            return State.of(self.record)
-        ended = self.record.status is Status.RUNNING and stored.record.status is not Status.RUNNING
+            return GuardState.of(self.record)
+        ended = (
+            self.record.status is RecordStatus.RUNNING
+            and stored.record.status is not RecordStatus.RUNNING
+        )
         lacks = self.unsaved and stored.record.id == self.record.id and not ended
         if not lacks:
             return stored
@@ -77,7 +80,7 @@ class Cache:
 class Applied(NamedTuple):
     """What an event has led to. ``unsaved``: the table lacks it."""
 
-    state: State
+    state: GuardState
     refusal: str = ""
     unsaved: bool = False
     services: Services = ()

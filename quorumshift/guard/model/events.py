@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.rules import Due, Rule
-from quorumshift.guard.model.services import Services, Target, runs_twice
-from quorumshift.guard.model.state import State
+from quorumshift.domain.rules import ReplacementReason, Rule
+from quorumshift.guard.model.services import EcsDeploymentRef, Services, runs_twice
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import OneWay
+from quorumshift.guard.model.versions import IrreversibleUpgrades
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class Requested:
     irreversible: bool = False
     """The request says so, and is known to change something."""
     unfit: str = ""
-    due: Mapping[str, Due] = field(default_factory=dict)
+    due: Mapping[str, ReplacementReason] = field(default_factory=dict)
     firing: tuple[str, ...] = ()
     """The alarms that fire now."""
     firing_since: Mapping[str, float] = field(default_factory=dict)
@@ -40,7 +40,7 @@ class Requested:
 class AtRest:
     """The cluster was observed while no execution follows a deployment."""
 
-    facts: Facts
+    facts: ClusterAnalysis
     steady: bool = False
     """All voters are healthy, and the same were ten minutes ago."""
 
@@ -68,7 +68,7 @@ class OfDeployment:
 class Updated(OfDeployment):
     """ECS has accepted our UpdateService for these services, forward or back."""
 
-    targets: Mapping[str, Target]
+    targets: Mapping[str, EcsDeploymentRef]
     back: bool = False
     omitted: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The settings of each service that a rollback had to leave as they were."""
@@ -78,7 +78,7 @@ class Updated(OfDeployment):
 class Observed(OfDeployment):
     """Its execution has read the services. ``shown``: the targets that were primary before."""
 
-    shown: Mapping[str, Target] = field(default_factory=dict)
+    shown: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
     unfit: str = ""
     """Why a service that was updated late cannot be deployed one node at a time."""
     old_version_is_down: bool = False
@@ -92,7 +92,7 @@ class Completed(OfDeployment):
 
 
 @dataclass(frozen=True, slots=True)
-class Condemned(OfDeployment):
+class FailureDetected(OfDeployment):
     """It must not go on. ``urgent``: a hold would not last."""
 
     why: str
@@ -173,14 +173,14 @@ Event = Requested | AtRest | Unwatched | Unlocked | OfDeployment
 
 
 @dataclass(frozen=True, slots=True)
-class Situation:
+class TransitionContext:
     """What ECS shows when an event happens, and the keys that matter."""
 
     services: Services
     now: float
     static: bool = False
     roll_back_others: bool | None = None
-    one_way: OneWay | None = None
+    one_way: IrreversibleUpgrades | None = None
     image_gone: str = ""
     """Why an image of the good version cannot be pulled."""
     bake_seconds: int = 0
@@ -195,7 +195,7 @@ class Situation:
 class Outcome:
     """What to store, and what to do afterwards."""
 
-    state: State
+    state: GuardState
     rolls_back: bool = False
     """The services must be sent back to the good version."""
     refusal: str = ""

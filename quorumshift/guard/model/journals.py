@@ -54,7 +54,7 @@ class Backup:
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class SentAlert:
     """A trouble that was reported so many ``times``, the last one ``at``."""
 
     cause: str

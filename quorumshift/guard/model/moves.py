@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import Node
-from quorumshift.domain.deployment.approval import Pause
+from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.handover.steps import Step
 from quorumshift.domain.rules import DueNode, Rule
-from quorumshift.guard.model.memory import WAIT, Poll
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.poll_state import WAIT, PollState
+from quorumshift.guard.model.state import GuardState
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,23 +41,23 @@ class Move:
 class Decision:
     """What to store, and what to do."""
 
-    poll: Poll
+    poll: PollState
     """Its ``meaning`` says whether the execution goes on."""
-    state: State
+    state: GuardState
     """To be saved if it differs from the observed one."""
     move: Move
     check: Node | None = None
     """A new voter to run the team's checks on."""
-    ask: Pause | None = None
+    ask: ApprovalPoint | None = None
     """An approval to ask for."""
-    rolls_back: bool = False
+    starts_rollback: bool = False
     """Services have got the bad version since the rollback began, and must go back too."""
     unpins: tuple[str, ...] = ()
     """The services that must get their revision with its tags, and not our pinned copy."""
 
     def only_waits(self, seen: Observation) -> bool:
         """Whether nothing is to be done, stored or ended."""
-        deploys = self.rolls_back or self.unpins
+        deploys = self.starts_rollback or self.unpins
         acts = self.move.step or self.move.compare or self.check or self.ask or deploys
-        goes_on = self.poll.meaning == WAIT and not self.poll.memory.fault
+        goes_on = self.poll.assessment == WAIT and not self.poll.memory.fault
         return goes_on and not acts and self.state == seen.state

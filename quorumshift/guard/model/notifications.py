@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.state import LostQuorum
-from quorumshift.domain.deployment.approval import Pause
+from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.messages.headlines import Headline
-from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.gaps import ProtectionGap
 from quorumshift.guard.model.actions import Action
-from quorumshift.guard.model.alerts import Kind
+from quorumshift.guard.model.alerts import AlertKind
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
 
@@ -39,11 +39,11 @@ class Publish(Action):
 
 
 @dataclass(frozen=True, slots=True)
-class Over(Notify):
+class ResolveAlert(Notify):
     """The all-clear of a trouble that was first reported at ``since``. ``advice``: what is still to
     do about the nodes."""
 
-    kind: Kind
+    kind: AlertKind
     since: float
     advice: str = ""
 
@@ -55,7 +55,7 @@ class Waits(Notify):
     deployment: str
     headline: Headline
     text: str
-    pause: Pause | None = None
+    pause: ApprovalPoint | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +85,7 @@ class QuorumLost(Notify):
 class NotGuarded(Notify):
     """The guard has these gaps."""
 
-    gaps: tuple[Gap, ...]
+    gaps: tuple[ProtectionGap, ...]
 
 
 @dataclass(frozen=True, slots=True)

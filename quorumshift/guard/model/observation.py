@@ -8,20 +8,20 @@ from dataclasses import dataclass
 from quorumshift.domain.cluster.health import readiness_text
 from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
 from quorumshift.domain.deployment.progress import Alarm, HookResult
-from quorumshift.domain.handover.facts import Facts
-from quorumshift.domain.handover.locks import is_ours
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
+from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.text import and_list, as_sentence
-from quorumshift.guard.model.events import Situation
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.events import TransitionContext
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import RanTask, Services, ServiceState, ServiceTasks
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import OneWay
+from quorumshift.guard.model.versions import IrreversibleUpgrades
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class GuardSettings:
     """The keys of the configuration that the decision needs, besides the policy."""
 
     managed: bool
@@ -33,7 +33,7 @@ class Limits:
     """Whether the server kind can compare its members' copies."""
     requests: frozenset[StepKind] = frozenset()
     """See ``drains``."""
-    one_way: OneWay | None = None
+    one_way: IrreversibleUpgrades | None = None
     recovers: bool = False
     """Whether ``recover`` can restart a voter as a cluster of its own."""
     votes_by_itself: bool = False
@@ -50,9 +50,9 @@ class Limits:
         looks like that."""
         return self.managed and node.role is RaftRole.NON_MEMBER
 
-    def situation(self, services: Services, now: float, image_gone: str = "") -> Situation:
+    def situation(self, services: Services, now: float, image_gone: str = "") -> TransitionContext:
         """Collect the services, the time and the settings that ``change`` needs."""
-        return Situation(
+        return TransitionContext(
             services=services,
             now=now,
             static=not self.managed,
@@ -72,11 +72,11 @@ class Limits:
 class Observation:
     """Everything that was read for one decision."""
 
-    facts: Facts
+    facts: ClusterAnalysis
     services: tuple[ServiceState, ...]
     tasks: tuple[ServiceTasks, ...]
     """Of each service."""
-    state: State
+    state: GuardState
     """With the record of the execution which asks. Without an execution, with the newest."""
     missing: tuple[str, ...] = ()
     """The configured services that are gone."""
@@ -92,7 +92,7 @@ class Observation:
     """Why a service that the record lacks so far cannot be deployed one node at a time."""
 
     @property
-    def record(self) -> Record | None:
+    def record(self) -> DeploymentRecord | None:
         """That of ``state``."""
         return self.state.record
 
@@ -114,7 +114,7 @@ class Observation:
     @property
     def locked_tasks(self) -> set[str]:
         """The tasks that the guard has locked."""
-        return {str(node.task) for node in self.nodes if is_ours(node, self.at)}
+        return {str(node.task) for node in self.nodes if has_our_lock(node, self.at)}
 
     @property
     def outdated(self) -> set[str]:
@@ -140,7 +140,7 @@ class Observation:
         return [service for service in self.tasks if service.name in names]
 
     @property
-    def held(self) -> Record | None:
+    def held(self) -> DeploymentRecord | None:
         """The record, if it is held with two versions running."""
         return self.record if self.record and self.record.holds_mixed(self.services) else None
 
@@ -170,7 +170,7 @@ class Observation:
         return self.facts.observation.at
 
 
-def health_text(facts: Facts, services: Sequence[ServiceTasks]) -> str:
+def health_text(facts: ClusterAnalysis, services: Sequence[ServiceTasks]) -> str:
     """Say how many voters are healthy, how many are required, and which nodes are down."""
     cluster = facts.observation
     healthy = facts.health.healthy
@@ -188,7 +188,7 @@ def health_text(facts: Facts, services: Sequence[ServiceTasks]) -> str:
     return f"{text} {and_list(down)}." if down else text
 
 
-def _complaint(service: ServiceTasks, facts: Facts) -> str:
+def _complaint(service: ServiceTasks, facts: ClusterAnalysis) -> str:
     """Say what is seen of a service without a healthy node. It is down only if it has no task: a
     node that we do not reach may serve behind a fault of our network."""
     if not service.tasks:

@@ -9,12 +9,12 @@ from functools import cached_property
 from typing import Any
 
 from quorumshift.domain.cluster.naming import short_ids
-from quorumshift.domain.data import KeepsUnknownKeys
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import MissingResource
-from quorumshift.domain.rules import Due
+from quorumshift.domain.rules import ReplacementReason
+from quorumshift.domain.serialization import KeepsUnknownKeys
 from quorumshift.domain.text import and_list, counted
-from quorumshift.guard.model import setups
+from quorumshift.guard.model import service_settings
 from quorumshift.guard.model.versions import Version, fingerprint
 
 UNFOLLOWED = "ecs-svc-"
@@ -25,7 +25,7 @@ _FAILED = ") deployment failed: "
 
 
 @dataclass(frozen=True, slots=True)
-class Target(KeepsUnknownKeys):
+class EcsDeploymentRef(KeepsUnknownKeys):
     """One of ECS's deployments. ``id``: ``ecs-svc/…``. ``revision``: ARN of its task definition.
     ``at``: when it was created, in epoch seconds."""
 
@@ -82,7 +82,7 @@ class ServiceState:
         return str(self.described["serviceName"])
 
     @cached_property
-    def primary(self) -> Target:
+    def primary(self) -> EcsDeploymentRef:
         """The deployment that ECS heads for. Raises ``MissingResource``."""
         for described in self._deployments:
             if described.get("status") == "PRIMARY":
@@ -113,7 +113,7 @@ class ServiceState:
         return tuple(task for task in self.current if task.started)
 
     @property
-    def active_deployments(self) -> tuple[Target, ...]:
+    def active_deployments(self) -> tuple[EcsDeploymentRef, ...]:
         """The primary deployment, and the older ones that still have tasks."""
         return (*self.replaced, self.primary)
 
@@ -133,7 +133,7 @@ class ServiceState:
             version,
             deployment=primary.id,
             setup=fingerprint(self.setup),
-            setup_hashes=setups.hashes(self.setup),
+            setup_hashes=service_settings.hashes(self.setup),
         )
 
     @cached_property
@@ -142,7 +142,7 @@ class ServiceState:
         primary = next(
             described for described in self._deployments if described["id"] == self.primary.id
         )
-        return setups.read(self.described, primary)
+        return service_settings.read(self.described, primary)
 
     def edits(self, before: Version) -> set[str]:
         """Return the names of the settings in which it differs from that version. Unlike their
@@ -209,7 +209,7 @@ class ServiceState:
         return next((task.version for task in tasks if task.wanted and task.started), None)
 
     @cached_property
-    def replaced(self) -> tuple[Target, ...]:
+    def replaced(self) -> tuple[EcsDeploymentRef, ...]:
         """The other deployments that still have tasks, oldest first."""
         targets = (
             _target(described)
@@ -276,7 +276,7 @@ class ServiceState:
             (event["message"] for event in events if event["createdAt"].timestamp() >= at), ""
         )
 
-    def has_known(self, target: Target) -> bool:
+    def has_known(self, target: EcsDeploymentRef) -> bool:
         """Whether this description is from after the start of that deployment."""
         listed = any(described["id"] == target.id for described in self._deployments)
         return listed or self.primary.at > target.at or bool(self.why_failed(target.id))
@@ -286,9 +286,9 @@ class ServiceState:
         return self.described.get("deployments") or ()
 
 
-def _target(deployment: Mapping[str, Any]) -> Target:
+def _target(deployment: Mapping[str, Any]) -> EcsDeploymentRef:
     created = deployment["createdAt"].timestamp()
-    return Target(str(deployment["id"]), str(deployment["taskDefinition"]), created)
+    return EcsDeploymentRef(str(deployment["id"]), str(deployment["taskDefinition"]), created)
 
 
 Services = Sequence[ServiceState]
@@ -299,12 +299,12 @@ def select(services: Services, names: Collection[str]) -> list[ServiceState]:
     return [service for service in services if service.name in names]
 
 
-def deployment_ids(targets: Iterable[Target]) -> tuple[str, ...]:
+def deployment_ids(targets: Iterable[EcsDeploymentRef]) -> tuple[str, ...]:
     """Return the ids of these ECS deployments."""
     return tuple(target.id for target in targets)
 
 
-def primary_by_service(services: Iterable[ServiceState]) -> dict[str, Target]:
+def primary_by_service(services: Iterable[ServiceState]) -> dict[str, EcsDeploymentRef]:
     """Return each service's primary deployment."""
     return {service.name: service.primary for service in services}
 
@@ -329,7 +329,7 @@ def runs_twice(services: Services) -> bool:
     return not may_run_beside(services) and any(service.runs_twice for service in services)
 
 
-def unsettled(services: Services) -> dict[str, Target]:
+def find_unfinished_deployments(services: Services) -> dict[str, EcsDeploymentRef]:
     """Service → its primary deployment, if another one still has tasks."""
     return {service.name: service.primary for service in services if service.replaced}
 
@@ -422,7 +422,7 @@ class ServiceTasks:
     """Whether its current tasks may take votes. Not if their version is known as bad."""
     unproven: frozenset[str] = frozenset()
     """The outdated tasks whose version was never good, or has failed since."""
-    due: Mapping[str, Due] = field(default_factory=dict)
+    due: Mapping[str, ReplacementReason] = field(default_factory=dict)
     """Task → why AWS is going to stop it, if the deployment was started for that."""
     unlocked: frozenset[str] = frozenset()
     """The tasks that the operator has released."""

@@ -6,16 +6,16 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.data import KeepsUnknownKeys
-from quorumshift.guard.model import setups, unlocking
-from quorumshift.guard.model.record import LAG_SECONDS, Record, Status
+from quorumshift.domain.serialization import KeepsUnknownKeys
+from quorumshift.guard.model import service_settings, unlocking
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import (
+    EcsDeploymentRef,
     Services,
     ServiceState,
-    Target,
+    find_unfinished_deployments,
     primary_by_service,
     select,
-    unsettled,
     versions_of,
 )
 from quorumshift.guard.model.unlocking import Unlock
@@ -85,16 +85,16 @@ class Migration(KeepsUnknownKeys):
 
 
 @dataclass(frozen=True, slots=True)
-class State(KeepsUnknownKeys):
+class GuardState(KeepsUnknownKeys):
     """One item of the table. Mappings are by service."""
 
-    record: Record | None = None
+    record: DeploymentRecord | None = None
     """The newest deployment. While it is open and its execution runs, no other one begins."""
     good: Versions = field(default_factory=dict)
     """What last worked for the whole cluster."""
     earlier: tuple[Earlier, ...] = ()
     """Newest first."""
-    pins: Mapping[str, Target] = field(default_factory=dict)
+    pins: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
     """Our deployments of a pinned revision, while their service has a pinned one."""
     watch: Watch | None = None
     unlock: Unlock | None = None
@@ -107,7 +107,7 @@ class State(KeepsUnknownKeys):
     """How often it was written."""
 
     @classmethod
-    def of(cls, record: Record) -> State:
+    def of(cls, record: DeploymentRecord) -> GuardState:
         """Return what a record alone says, for whoever cannot read the table."""
         return cls(record, record.versions)
 
@@ -129,11 +129,11 @@ class State(KeepsUnknownKeys):
         """Whether the operator has unlocked nodes since then, even if that has ended."""
         return self.unlock is not None and self.unlock.since >= at
 
-    def with_unlock_tags(self, services: Services, now: float) -> State:
+    def with_unlock_tags(self, services: Services, now: float) -> GuardState:
         """Return the state with the unlock that the services' tags say."""
         return replace(self, unlock=unlocking.current(self.unlock, services, now))
 
-    def changed(self, services: Services) -> dict[str, Target]:
+    def changed(self, services: Services) -> dict[str, EcsDeploymentRef]:
         """Service → its primary deployment, if that needs an execution: it has tasks to replace,
         or a version that is not known to be the good one, or asks for its tag. ECS may end the
         rollback of a hold at once; an execution must still see that the cluster is whole."""
@@ -145,7 +145,7 @@ class State(KeepsUnknownKeys):
 
         targets = primary_by_service(filter(has_changed, services))
         last = self.record
-        if not targets and last and last.status is Status.SUPERSEDED and last.held_at:
+        if not targets and last and last.status is RecordStatus.SUPERSEDED and last.held_at:
             return primary_by_service(select(services, last.targets))
         if last and last.withdrawn and last.holds(services):
             targets |= primary_by_service(select(services, last.withdrawn))
@@ -168,7 +168,7 @@ class State(KeepsUnknownKeys):
         version = service.version
         if not (pin and version.is_pinned and primary.at > pin.at):
             return False
-        rolls_back = self.record and self.record.status is Status.ROLLING_BACK
+        rolls_back = self.record and self.record.status is RecordStatus.ROLLING_BACK
         if rolls_back and primary.at - pin.at < _TWICE_SECONDS:
             return False
         good = {image.digest for image in self.good.get(service.name, version).images}
@@ -177,7 +177,7 @@ class State(KeepsUnknownKeys):
 
     def parameters_for(self, service: ServiceState, setup: str) -> dict[str, Any]:
         """Return what UpdateService needs to give a service the setup with this fingerprint."""
-        return setups.parameters(service.setup, self.setups.get(setup, service.setup))
+        return service_settings.parameters(service.setup, self.setups.get(setup, service.setup))
 
     def ways_back(self, services: Services) -> Iterator[Versions]:
         """Yield the good versions that ECS does not head for, newest first."""
@@ -187,7 +187,7 @@ class State(KeepsUnknownKeys):
             if versions.keys() >= running.keys() and (held or differ(running, versions)):
                 yield versions
 
-    def with_good_versions(self, services: Services) -> State:
+    def with_good_versions(self, services: Services) -> GuardState:
         """Return the state with what only the services can tell: the good version of a new or
         migrated guard, their setups, and which of their deployments are pinned by us."""
         good = {
@@ -220,7 +220,9 @@ class State(KeepsUnknownKeys):
         record = self.record
         if known and known.deployment:
             return known
-        under_way = record and (record.is_open or record.holds(services) or unsettled(services))
+        under_way = record and (
+            record.is_open or record.holds(services) or find_unfinished_deployments(services)
+        )
         unfinished = record if record and under_way and not record.is_finished else None
         known = known or (unfinished.versions.get(service.name) if unfinished else None)
         revision = known.revision if known else service.serving
@@ -238,7 +240,7 @@ class State(KeepsUnknownKeys):
             return service.version
         return known or Version(revision)
 
-    def _pin_of(self, service: ServiceState) -> Target | None:
+    def _pin_of(self, service: ServiceState) -> EcsDeploymentRef | None:
         """Return our deployment of a pinned revision, while the service has a pinned one."""
         primary = service.primary
         record = self.record
@@ -247,7 +249,10 @@ class State(KeepsUnknownKeys):
         if record:
             # ``back`` takes in any deployment that follows ours so soon, also somebody's fix.
             soon = pin and primary.at - pin.at < _TWICE_SECONDS
-            made = ({} if soon else record.back, {} if record.foreign else record.targets)
+            made = (
+                {} if soon else record.rollback_deployments,
+                {} if record.started_externally else record.targets,
+            )
             ours |= {targets[service.name].id for targets in made if service.name in targets}
         if not service.version.is_pinned:
             return None

@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.data import KeepsUnknownKeys, read_fields
+from quorumshift.domain.serialization import KeepsUnknownKeys, read_fields
 from quorumshift.domain.text import and_list
 from quorumshift.guard.model.services import Services, ServiceState, ServiceTasks
 

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from quorumshift.domain.data import KeepsUnknownKeys
+from quorumshift.domain.serialization import KeepsUnknownKeys
 
 _NUMBERED = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
 MAJOR, MINOR, PATCH = 1, 2, 3
@@ -140,7 +140,7 @@ def fingerprint(*texts: str) -> str:
     return hashlib.sha256("\n".join(texts).encode()).hexdigest()[:16]
 
 
-class OneWay(NamedTuple):
+class IrreversibleUpgrades(NamedTuple):
     """The upgrades of a server that its makers do not let anybody undo."""
 
     images: tuple[str, ...]

@@ -8,8 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from quorumshift.config.settings import Settings
-from quorumshift.domain.data import table, to_json
-from quorumshift.domain.deployment.approval import TRAFFIC, Pause
+from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState
 from quorumshift.domain.messages import notice
 from quorumshift.domain.messages.failure import STATUS, Command, Failure
@@ -30,14 +29,13 @@ from quorumshift.domain.messages.outcome import (
     Outcome,
     caught,
 )
-from quorumshift.domain.observing import HOW_TO_GUARD
+from quorumshift.domain.observe_only_text import HOW_TO_GUARD
+from quorumshift.domain.serialization import get_mapping, to_json
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.endings import Left, last_poll
 from quorumshift.guard.decisions.gaps import is_hold
 from quorumshift.guard.decisions.labels import labels_of, names_of
 from quorumshift.guard.decisions.verdict import NOTHING_TO_UNDO
-from quorumshift.guard.model.carried import last_cache
-from quorumshift.guard.model.memory import NodeByNodeObservation
 from quorumshift.guard.model.notifications import (
     DeploymentSeen,
     FailedLate,
@@ -46,14 +44,16 @@ from quorumshift.guard.model.notifications import (
     NodesDue,
     NotGuarded,
     Notify,
-    Over,
     QuorumLost,
+    ResolveAlert,
     SnapshotMissing,
     UnlockChanged,
     Waits,
 )
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.payload_compaction import last_cache
+from quorumshift.guard.model.poll_state import NodeByNodeObservation
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services, copies_text, running_text
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.guard.views.version_names import version_names
@@ -93,7 +93,7 @@ class GuardMessages(Messages):
     after_rejection = "no more nodes will get the new version"
 
     @staticmethod
-    def after_approval(pause: Pause) -> str:
+    def after_approval(pause: ApprovalPoint) -> str:
         return "the first node is replaced" if pause is TRAFFIC else "the other nodes are replaced"
 
     def started(self, state: DeployState) -> Notification:
@@ -104,7 +104,7 @@ class GuardMessages(Messages):
         )
 
     def waits(
-        self, deployment: str, headline: Headline, text: str, pause: Pause | None
+        self, deployment: str, headline: Headline, text: str, pause: ApprovalPoint | None
     ) -> Notification:
         """Report why a deployment waits. ``pause``: the approval that it waits for."""
         commands: Iterable[Command] = (WATCH, STATUS)
@@ -147,7 +147,7 @@ class GuardMessages(Messages):
         headline = Headline(Event.OUTAGE, "the Raft cluster has lost its quorum")
         return messages._compose(headline, DeployState(), text, (STATUS,))
 
-    def over(self, action: Over) -> Notification:
+    def over(self, action: ResolveAlert) -> Notification:
         """Report that a trouble has ended."""
         title = action.kind.all_clear
         if self.service.only_observes:
@@ -221,7 +221,7 @@ class GuardMessages(Messages):
         return f"A later deployment has taken over. {self._result(state, '')}"
 
     def _with_earlier_cause(self, failure: Failure, state: DeployState) -> str:
-        if state.observation.meaning.cause in failure.cause:
+        if state.observation.assessment.cause in failure.cause:
             return failure.cause
         return super()._with_earlier_cause(failure, state)
 
@@ -264,7 +264,7 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
             return messages.down(text, leaderless=leaderless)
         case QuorumLost(lost):
             return notice.quorum_lost(sender_of(settings), lost)
-        case Over():
+        case ResolveAlert():
             return messages.over(action)
         case NotGuarded((gap,)) if is_hold(gap):
             return messages.still_held(f"{gap.cause}. Next: {gap.fix}.")
@@ -286,7 +286,7 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
     raise TypeError(f"unknown notification type: {type(action).__name__}")
 
 
-def left_text(left: Left, record: Record | None) -> str:
+def left_text(left: Left, record: DeploymentRecord | None) -> str:
     """Say how a failed execution has left the services."""
     if left is Left.UNTOUCHED:
         return "Nothing was changed"
@@ -316,7 +316,9 @@ def what_runs(state: DeployState, services: Services, healthy: Collection[str] |
     if cache := last_cache(state.data):
         record = cache.record
         sent = (
-            name for name in record.back if record.before.get(name) != record.good(name).revision
+            name
+            for name in record.rollback_deployments
+            if record.before.get(name) != record.good(name).revision
         )
         copies |= {record.before[name] for name in sent}
         left = _not_restored_text(record)
@@ -338,7 +340,7 @@ def _left_alone_text(state: DeployState, services: Services) -> str:
     return f"This rollback skipped {and_list(names)}, which the last deployment did not change"
 
 
-def _not_restored_text(record: Record) -> str:
+def _not_restored_text(record: DeploymentRecord) -> str:
     """List the service settings that a rollback had to leave as they were."""
     settings = [f"{and_list(names)} in {service}" for service, names in record.not_restored.items()]
     if not settings:
@@ -352,22 +354,26 @@ def _not_restored_text(record: Record) -> str:
 def _last_verdict(data: Mapping[str, Any]) -> tuple[Mapping[str, Any], str]:
     """Return the evidence of an execution's latest verdict on the cluster, and its poll's
     sentences."""
-    if final := table(table(table(data, "outcome"), "cluster"), "evidence"):
+    if final := get_mapping(get_mapping(get_mapping(data, "outcome"), "cluster"), "evidence"):
         return final, ""
-    poll = table(table(data, "rollback"), "poll") or table(data, "observation")
-    verdict = table(poll, "verdict") or table(data, "verification")
-    return table(verdict, "evidence"), str(poll.get("health") or "")
+    poll = get_mapping(get_mapping(data, "rollback"), "poll") or get_mapping(data, "observation")
+    verdict = get_mapping(poll, "verdict") or get_mapping(data, "verification")
+    return get_mapping(verdict, "evidence"), str(poll.get("health") or "")
 
 
 def _polled_names(data: Mapping[str, Any]) -> dict[str, str]:
     """Address → name, as the last poll has them. A rollback gives the nodes other addresses."""
-    labels = {} if table(data, "rollback") else table(table(data, "observation"), "labels")
-    return {address: str(table(labels, address).get("name") or address) for address in labels}
+    labels = (
+        {}
+        if get_mapping(data, "rollback")
+        else get_mapping(get_mapping(data, "observation"), "labels")
+    )
+    return {address: str(get_mapping(labels, address).get("name") or address) for address in labels}
 
 
 def _failed_nodes(data: Mapping[str, Any]) -> list[str]:
     """Return the nodes whose new tasks are why the deployment has ended."""
-    return [str(node) for node in table(data, "observation").get("blamed") or ()]
+    return [str(node) for node in get_mapping(data, "observation").get("blamed") or ()]
 
 
 def _what_has_started(state: DeployState) -> str:

@@ -12,7 +12,7 @@ from quorumshift.domain.messages.rollback import (
     short_image,
 )
 from quorumshift.domain.text import and_list
-from quorumshift.guard.model.carried import last_cache
+from quorumshift.guard.model.payload_compaction import last_cache
 from quorumshift.guard.model.versions import Image, Version, differ
 
 _MOST_LISTED = 3
@@ -27,7 +27,9 @@ def version_names(state: DeployState) -> VersionNames:
     if cache is None or not any(version.images for version in cache.record.versions.values()):
         return revisions_of(state)
     record = cache.record
-    changes = (_changed_image(record.good(name), new) for name, new in record.tried.items())
+    changes = (
+        _changed_image(record.good(name), new) for name, new in record.target_versions.items()
+    )
     if pairs := [pair for pair in changes if pair]:
         old, new = map(_listed, zip(*pairs, strict=True))
         if new == short_image(state.revision.image) and requested_image(state) != old:
@@ -35,11 +37,13 @@ def version_names(state: DeployState) -> VersionNames:
     else:
         images = (image for version in record.versions.values() for image in version.images[:1])
         old = _listed(short_image(image.name) for image in images)
-        is_edited = differ(record.tried, record.versions)
+        is_edited = differ(record.target_versions, record.versions)
         new = "a configuration change" if is_edited else "a redeployment"
     if record.not_restored:
         old += ", except for some service settings"
-    is_known = record.tried and all(version.images for version in record.tried.values())
+    is_known = record.target_versions and all(
+        version.images for version in record.target_versions.values()
+    )
     return VersionNames(old, new) if pairs or is_known else VersionNames(old)
 
 

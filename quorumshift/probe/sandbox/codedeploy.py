@@ -9,14 +9,14 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.listeners import group_name, weights
 from quorumshift.domain.deployment.appspec import Blueprint, app_spec
 from quorumshift.domain.deployment.strategy import BAKE_TIME
 from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, ROLLED_BACK, SUCCESSFUL
+from quorumshift.probe.sandbox.infrastructure import CONTAINER, PORT
 from quorumshift.probe.sandbox.service import PAUSE_SECONDS, START_SECONDS, EcsSandbox
-from quorumshift.probe.sandbox.surroundings import CONTAINER, PORT
 
 WAIT_MINUTES = 600
 """How long the old task stays after the traffic has moved: longer than any probe."""
@@ -64,7 +64,7 @@ class CodeDeploySandbox(EcsSandbox):
                 deploymentId=deployment, autoRollbackEnabled=back
             )
         except ClientError as error:
-            if code(error) != "DeploymentAlreadyCompletedException":
+            if aws_error_code(error) != "DeploymentAlreadyCompletedException":
                 raise
             return False
         return True
@@ -159,6 +159,6 @@ def delete_application(codedeploy: Any, name: str) -> None:
         for deployment in active["deployments"]:
             codedeploy.stop_deployment(deploymentId=deployment, autoRollbackEnabled=False)
     except ClientError as error:
-        if code(error) != "DeploymentGroupDoesNotExistException":
+        if aws_error_code(error) != "DeploymentGroupDoesNotExistException":
             raise
     codedeploy.delete_application(applicationName=name)

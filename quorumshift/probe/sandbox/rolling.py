@@ -10,7 +10,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.probe.questions import Seen
 from quorumshift.probe.sandbox.service import PROTECTED_MINUTES, EcsSandbox
@@ -32,7 +32,7 @@ class RollingSandbox(EcsSandbox):
         """Run on this EC2 instance (its id). Raises ``InvalidRequest`` unless it is an active and
         empty one of the cluster: it will be drained."""
         cluster: dict[str, Any] = {"cluster": self._which["cluster"]}
-        arns = every(self._ecs.list_container_instances, "containerInstanceArns", **cluster)
+        arns = paginate(self._ecs.list_container_instances, "containerInstanceArns", **cluster)
         for some in chunks(list(arns), 100):
             found = self._ecs.describe_container_instances(containerInstances=some, **cluster)
             for one in found["containerInstances"]:
@@ -83,7 +83,10 @@ class RollingSandbox(EcsSandbox):
         try:
             return self.deploy()
         except ClientError as error:
-            if code(error) == "InvalidParameterException" and "hook" in message(error).lower():
+            if (
+                aws_error_code(error) == "InvalidParameterException"
+                and "hook" in aws_error_message(error).lower()
+            ):
                 return ""
             raise
         finally:

@@ -8,14 +8,14 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import SUCCESSFUL, Seen
-from quorumshift.probe.sandbox import surroundings as hook
+from quorumshift.probe.sandbox import infrastructure as hook
 from quorumshift.probe.sandbox.functions import wait_until_ready
-from quorumshift.probe.sandbox.surroundings import (
+from quorumshift.probe.sandbox.infrastructure import (
     CONTAINER,
     NAMESPACE,
     PORT,
@@ -179,7 +179,7 @@ class EcsSandbox:
         try:
             self._ecs.stop_service_deployment(serviceDeploymentArn=deployment, stopType="ROLLBACK")
         except ClientError as error:
-            if code(error) not in _TOO_LATE:
+            if aws_error_code(error) not in _TOO_LATE:
                 raise
             return False
         return True
@@ -290,7 +290,7 @@ class EcsSandbox:
 
     def _tasks(self, desired: str = "RUNNING") -> set[str]:
         """List the ARNs of the service's tasks with the given desired status."""
-        found = every(
+        found = paginate(
             self._ecs.list_tasks,
             "taskArns",
             cluster=self._which["cluster"],

@@ -10,11 +10,11 @@ from importlib.resources import files
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import table
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import as_json
-from quorumshift.report.reading import failures, short
+from quorumshift.report.execution_data import arn_suffix, failures
 from quorumshift.report.record import (
     facts,
     failure_of,
@@ -137,7 +137,7 @@ class PageModel(Timeline):
         found = record(execution, self.place, now)
         self._take_pending()
         frames, entries = self._snapshots.frames, self.entries
-        is_held = table(found, "nodeByNode").get("held")
+        is_held = get_mapping(found, "nodeByNode").get("held")
         shown = {
             **view_of(found).page(),
             "title": titled(found),
@@ -154,7 +154,7 @@ class PageModel(Timeline):
             "facts": facts(found),
             "checks": found["checks"],
             "tasks": [
-                {"task": short(one["task"]), "reason": one["reason"]}
+                {"task": arn_suffix(one["task"]), "reason": one["reason"]}
                 | view_of(self.document).failed_task(str(one["task"]))
                 for one in failures(self.document)
             ],

@@ -14,15 +14,13 @@ from quorumshift.domain.cluster.health import assess, lag_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json, table, to_json
 from quorumshift.domain.deployment.approval import TRAFFIC
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
 from quorumshift.domain.messages.execution import Event, EventType
-from quorumshift.report.nodes import Nodes
-from quorumshift.report.plan import step_text
-from quorumshift.report.reading import (
+from quorumshift.domain.serialization import from_json, get_mapping, to_json
+from quorumshift.report.execution_data import (
     Document,
     alarms,
     approval,
@@ -33,6 +31,8 @@ from quorumshift.report.reading import (
     verdict,
     waits_for,
 )
+from quorumshift.report.nodes import Nodes
+from quorumshift.report.plan import step_text
 from quorumshift.report.view import View
 from quorumshift.report.views import view_of
 from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
@@ -147,10 +147,10 @@ class SnapshotSeries:
         return {"approval": {"testUrl": approval(document).test_url, "until": until}}
 
     def _says_of(self, document: Document, known: list[Document]) -> str:
-        stop = table(document, "stop")
+        stop = get_mapping(document, "stop")
         if stop.get("unstoppable"):
             return "The deployment can no longer be stopped, and will run to completion"
-        if rollback := table(document, "rollback").get("reason"):
+        if rollback := get_mapping(document, "rollback").get("reason"):
             return f"Rolling back: {rollback}"
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
@@ -162,16 +162,16 @@ class SnapshotSeries:
             return waits
         if running == _VOTES_MOVE and self._says:
             return self._says
-        if running == _VOTES_MOVE and table(table(document, "observation"), "analysis").get(
-            "waits"
-        ):
+        if running == _VOTES_MOVE and get_mapping(
+            get_mapping(document, "observation"), "analysis"
+        ).get("waits"):
             return "Green has all the traffic. Checking its metrics before the handover"
         if running == _VOTES_MOVE and self._planned is None and _only_blue_is_in(document):
             return "Green has all the traffic, but the blue tasks are still the voters"
         return STAGES_SAY.get(running, str(self._shown.get("says", "")))
 
     def _cluster_of(self, document: Document) -> dict[str, Any]:
-        looks = (table(document, key).get("cluster") for key in ("rollback", "observation"))
+        looks = (get_mapping(document, key).get("cluster") for key in ("rollback", "observation"))
         told = next((look for look in looks if isinstance(look, Mapping)), None)
         if told is None:
             return {}
@@ -182,7 +182,7 @@ class SnapshotSeries:
         if not self._names:
             self._old = self._view.old_tasks(seen)
         seen = self._view.coloured(seen, self._old)
-        return self._cluster(seen, table(verdict(document), "evidence"))
+        return self._cluster(seen, get_mapping(verdict(document), "evidence"))
 
     def _cluster(self, seen: ClusterObservation, judged: Document) -> dict[str, Any]:
         """Return the nodes and the cluster's figures; empty if a later observation is already

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, OwnKeys
+from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import NodeApi, ServerKind
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
     from quorumshift.config.settings import Settings
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
@@ -45,7 +45,7 @@ class AutopilotKind(ServerKind):
     title: str
     """The product's name in a sentence."""
     defaults: Mapping[str, Any]
-    """See ``OwnKeys.defaults``."""
+    """See ``ConfigExtension.defaults``."""
     oldest: tuple[int, int]
     """The oldest supported release."""
     transfers_from: tuple[int, int]
@@ -81,16 +81,16 @@ class AutopilotKind(ServerKind):
         )
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         exclusive = {
             "raft.without": "the other dialects have fixed capabilities",
             "raft.snapshot_days": "this dialect does not support snapshots",
             "raft.tls": "this dialect does not support TLS",
             "raft.secret": "this dialect does not use credentials",
         }
-        return OwnKeys(exclusive=exclusive, defaults=self.defaults, check=self._check)
+        return ConfigExtension(exclusive=exclusive, defaults=self.defaults, check=self._check)
 
-    def _check(self, configuration: Configuration, origin: Origin) -> None:
+    def _check(self, configuration: Configuration, origin: ConfigSource) -> None:
         raft = configuration.raft
         if raft.voters != "all":
             origin.refuse(
@@ -126,6 +126,6 @@ class AutopilotKind(ServerKind):
     def judge_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
-        from quorumshift.servers.autopilot.traps import judge_container
+        from quorumshift.servers.autopilot.unsafe_settings import judge_container
 
         return judge_container(self, container, serving)

@@ -26,17 +26,17 @@ from quorumshift.adapters.connection import (
     endpoint,
     url_host,
 )
-from quorumshift.domain.cluster.copies import Comparison
 from quorumshift.domain.cluster.observation import RaftView, quorum
 from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.servers.autopilot import AutopilotKind
 from quorumshift.servers.autopilot.copies import Listings
 from quorumshift.servers.autopilot.nodes import NO_VOTE, REMOVE, Agent, Agents, Poll
-from quorumshift.servers.autopilot.traps import restriction
+from quorumshift.servers.autopilot.unsafe_settings import restriction
 from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, stalls
 from quorumshift.servers.snapshots import PIECE, failures
-from quorumshift.servers.statuses import NoStatus, find
+from quorumshift.servers.statuses import UnreachableReason, find
 
 _TOKEN = "store a management token in raft.secret"
 _CHANGE_SECONDS = 5.0
@@ -68,7 +68,7 @@ class AutopilotRaft:
     def why_unreachable(self, address: str) -> str:
         """See ``ports.CheckedRaft``."""
         status = self._agents.ask(address)
-        return status.why if isinstance(status, NoStatus) else ""
+        return status.why if isinstance(status, UnreachableReason) else ""
 
     def compare(self, addresses: Sequence[str]) -> Comparison:
         """See ``ports.raft.Comparing``."""

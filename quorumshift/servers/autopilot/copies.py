@@ -22,8 +22,8 @@ from typing import TYPE_CHECKING
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import CallFailed, in_parallel
-from quorumshift.domain.cluster import copies
-from quorumshift.domain.cluster.copies import Comparison, Reading
+from quorumshift.domain.cluster import replica_consistency
+from quorumshift.domain.cluster.replica_consistency import Comparison, Reading
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.domain.text import and_list
 
@@ -72,9 +72,9 @@ class Listings:
         try:
             self._access.refresh()
         except (Transient, MissingResource) as error:
-            return copies.cannot_tell_now(str(error))
+            return replica_consistency.cannot_tell_now(str(error))
         if not addresses:
-            return copies.cannot_tell_now("No server responded")
+            return replica_consistency.cannot_tell_now("No server responded")
         readings, skipped = [], []
         for table in self._kind.tables:
             rounds = [self._round(table, addresses)]
@@ -87,8 +87,10 @@ class Listings:
                 rounds.append(self._round(table, addresses))
             readings.append(reading_of(table.name, rounds))
         if not readings:
-            return copies.can_never_tell("; ".join(skipped))
-        return copies.compare(and_list([one.subject for one in readings]), readings, _REMEDY)
+            return replica_consistency.can_never_tell("; ".join(skipped))
+        return replica_consistency.compare(
+            and_list([one.subject for one in readings]), readings, _REMEDY
+        )
 
     def _why_never(self, answers: Sequence[Listing | Unread]) -> str:
         """Why no server will ever give a listing that says something; empty: one may."""

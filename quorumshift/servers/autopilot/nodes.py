@@ -23,14 +23,14 @@ from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import CallFailed, Untrusted, endpoint, in_parallel, url_host
 from quorumshift.adapters.http import ConnectionPool, JsonResponse
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
 )
 from quorumshift.servers.autopilot import AutopilotKind
-from quorumshift.servers.autopilot.traps import (
+from quorumshift.servers.autopilot.unsafe_settings import (
     UNBLOCK,
     Version,
     blocked,
@@ -42,14 +42,14 @@ from quorumshift.servers.autopilot.traps import (
 )
 from quorumshift.servers.statuses import (
     NodeStatus,
-    NoStatus,
+    UnreachableReason,
     ip_address,
     reports,
     self_bootstrapped,
     several_clusters,
     tls_troubles,
-    unasked,
     unconfirmed,
+    view_if_unqueryable,
     voters_of,
     with_addresses,
 )
@@ -102,12 +102,12 @@ class Agent(NodeStatus):
 
 
 @dataclass(frozen=True, slots=True)
-class Stranger(NoStatus):
+class Stranger(UnreachableReason):
     """A response that is not this server's."""
 
 
 @dataclass(frozen=True, slots=True)
-class Restricted(NoStatus):
+class Restricted(UnreachableReason):
     """A refusal by one of the server's options. ``why`` names it, with the remedy."""
 
     @property
@@ -142,7 +142,7 @@ def read_agent(address: str, body: Mapping[str, Any], role: str) -> Agent:
     )
     others = {at: raft_id for _, raft_id, at in servers if raft_id != tags["id"]}
     last, options = int(raft["last_log_index"]), top.get("debugconfig") or top["config"]
-    report = Report(
+    report = MemberStatus(
         raft_id=tags["id"],
         term=int(raft["term"]),
         leader=tags["id"] if raft["state"] == "Leader" else others.get(own["leader_addr"]),
@@ -166,12 +166,12 @@ def read_agent(address: str, body: Mapping[str, Any], role: str) -> Agent:
     )
 
 
-def _refused(address: str, response: JsonResponse, seen: str) -> NoStatus | None:
+def _refused(address: str, response: JsonResponse, seen: str) -> UnreachableReason | None:
     """Tell a refusal by an option from one by the ACLs; ``None``: it is neither."""
     if remedy := restriction(response):
         return Restricted(f"{seen}; {remedy}", refused=response.status)
     if response.status == HTTPStatus.FORBIDDEN:
-        return NoStatus(seen, denied=(address, response.message))
+        return UnreachableReason(seen, denied=(address, response.message))
     return None
 
 
@@ -216,20 +216,20 @@ class Agents:
         with http.request(address, self._port, *request, reply_seconds=_LEAVE_SECONDS):
             pass
 
-    def ask(self, address: str, pool: ConnectionPool | None = None) -> Agent | NoStatus:
+    def ask(self, address: str, pool: ConnectionPool | None = None) -> Agent | UnreachableReason:
         """Return the server's own status, or why it counts as unreachable."""
         try:
             response = self.call(address, "GET", _SELF, self._timeout, pool=pool)
         except CallFailed as error:
             untrusted = address if isinstance(error, Untrusted) else ""
-            return NoStatus(f"{address}: {error}", untrusted=untrusted)
+            return UnreachableReason(f"{address}: {error}", untrusted=untrusted)
         seen = f"{address} returned {response}"
         if refusal := _refused(address, response, f"{seen} for GET /v1/{_SELF}"):
             return refusal
         if _PLAIN_AT_TLS in response.message:
-            return NoStatus(seen, tls_at=address)
+            return UnreachableReason(seen, tls_at=address)
         if response.status >= HTTPStatus.TOO_MANY_REQUESTS:
-            return NoStatus(seen)
+            return UnreachableReason(seen)
         try:
             return read_agent(address, response.body, self._kind.name)
         except (LookupError, TypeError, ValueError, AttributeError):
@@ -241,24 +241,24 @@ class Agents:
     def poll(self, addresses: Sequence[str]) -> Poll:
         """Ask all addresses at once, then confirm the leader's list. Never raises."""
         asked = tuple(dict.fromkeys(addresses))
-        if (view := unasked(asked, self._access.refresh)) is not None:
+        if (view := view_if_unqueryable(asked, self._access.refresh)) is not None:
             return Poll(view)
         with closing(ConnectionPool()) as pool:
             answers = in_parallel(lambda address: self.ask(address, pool), asked)
-            unreachable = [one for one in answers if isinstance(one, NoStatus)]
+            unreachable = [one for one in answers if isinstance(one, UnreachableReason)]
             agents = _with_clusters([one for one in answers if isinstance(one, Agent)])
             apart = self_bootstrapped([one for one in agents if one.members], _JOIN_HINT)
             agents = [one for one in agents if one.address not in apart]
             joined = [one for one in agents if one.members]
             if len({one.cluster for one in joined}) > 1:
                 warning = several_clusters(joined, _JOIN_HINT)
-                return Poll(RaftView((), Membership.UNKNOWN, reports(agents), (warning,)))
+                return Poll(RaftView((), MemberListSource.UNKNOWN, reports(agents), (warning,)))
             limits = tuple(self._unsupported(agents, unreachable))
             leader = self._leader(joined, asked, pool)
             if leader is None:
-                failure = NoStatus("there is no leader")
+                failure = UnreachableReason("there is no leader")
             elif len(leader.ids) == 1 and unreachable:
-                failure = NoStatus(
+                failure = UnreachableReason(
                     f"the leader {leader.address} lists no other members and may have formed a "
                     "separate cluster"
                 )
@@ -273,17 +273,17 @@ class Agents:
             return Poll(replace(unconfirmed(agents, why, limits), other_cluster=apart), agents)
         members, unknown = with_addresses(leader.members or (), agents)
         found = {
-            one.address: replace(one.report, complaint=self._complaint(one, leader, agents))
+            one.address: replace(one.report, unhealthy_reason=self._complaint(one, leader, agents))
             for one in agents
         }
         risks = self._warnings(leader, joined, unreachable)
         view = RaftView(
-            members, Membership.CONFIRMED, found, unknown, limits, apart, warnings=risks
+            members, MemberListSource.CONFIRMED, found, unknown, limits, apart, warnings=risks
         )
         return Poll(view, agents, leader)
 
     def _warnings(
-        self, leader: Agent, joined: Sequence[Agent], unreachable: Sequence[NoStatus]
+        self, leader: Agent, joined: Sequence[Agent], unreachable: Sequence[UnreachableReason]
     ) -> dict[str, str]:
         """What was seen → what to do: risky settings, and servers that run and do not count."""
         found = warnings(self._kind, [one for one in joined if one.report.raft_id in leader.ids])
@@ -311,7 +311,7 @@ class Agents:
         leads = isinstance(found, Agent) and found.leads and newest.report.raft_id in found.ids
         return found if leads else None
 
-    def _confirm(self, leader: Agent, pool: ConnectionPool) -> NoStatus | None:
+    def _confirm(self, leader: Agent, pool: ConnectionPool) -> UnreachableReason | None:
         """Return why the leader's list is not confirmed; ``None``: it is."""
         address, token = leader.address, self._access.security.token
         calls = [("PUT", _NO_OP, {"CleanupDeadServers": True})]
@@ -322,18 +322,18 @@ class Agents:
             try:
                 response = self.call(address, method, path, 2 * self._timeout, body, pool)
             except CallFailed as error:
-                return NoStatus(f"a test write to {address} failed: {error}")
+                return UnreachableReason(f"a test write to {address} failed: {error}")
             seen = f"{address} returned {response} for {method} /v1/{path.partition('?')[0]}"
             if refusal := _refused(address, response, seen):
                 return refusal
             if not response.ok or (path == _NO_OP and response.message != "false"):
-                return NoStatus(seen)
+                return UnreachableReason(seen)
         self._tested_token = token
         again = self.ask(address, pool)
-        if isinstance(again, NoStatus):
+        if isinstance(again, UnreachableReason):
             return again
         if _claim(again) != _claim(leader):
-            return NoStatus(
+            return UnreachableReason(
                 f"the Raft term or member list changed during a test write to {address}"
             )
         return None
@@ -356,7 +356,7 @@ class Agents:
         return _NEVER_VOTES if agent.replica else NO_VOTE
 
     def _unsupported(
-        self, agents: Sequence[Agent], unreachable: Sequence[NoStatus]
+        self, agents: Sequence[Agent], unreachable: Sequence[UnreachableReason]
     ) -> Iterator[str]:
         """Yield a sentence, with its remedy, for each trait that waiting does not change. A server
         that is still joining refuses every token, so refusals count only if nobody accepts us."""
@@ -396,7 +396,7 @@ class Agents:
         if all(one.raft_protocol < _RAFT_PROTOCOL for one in agents):
             yield f"{runs} with an old Raft protocol. Set raft_protocol = {_RAFT_PROTOCOL} first."
 
-    def _refusal(self, denied: Sequence[NoStatus]) -> str:
+    def _refusal(self, denied: Sequence[UnreachableReason]) -> str:
         lacks = "was rejected" if self._access.known.token else "is missing"
         return (
             f'The ACL token {lacks}: {denied[0].why}. Set "token" in raft.secret to '

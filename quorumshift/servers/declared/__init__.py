@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import ServerKind
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.doctor.checks import Group
     from quorumshift.domain.handover.steps import StepKind
-    from quorumshift.guard.model.versions import OneWay
+    from quorumshift.guard.model.versions import IrreversibleUpgrades
     from quorumshift.ports.raft import RaftControl
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -34,7 +34,7 @@ class Declared(ServerKind):
     # Configuration
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         from quorumshift.servers.declared.config import KEYS
 
         return KEYS
@@ -66,7 +66,7 @@ class Declared(ServerKind):
         keys = {"drain": StepKind.DRAIN, "done": StepKind.DONE, "handover": StepKind.TRANSFER}
         return frozenset(kind for key, kind in keys.items() if getattr(settings.raft_options, key))
 
-    def one_way(self, settings: Settings) -> OneWay | None:
+    def one_way(self, settings: Settings) -> IrreversibleUpgrades | None:
         from quorumshift.servers.declared.upgrades import ONE_WAY
 
         return ONE_WAY.get(settings.raft_options.server)

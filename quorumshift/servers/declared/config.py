@@ -6,13 +6,13 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import SAFE, OwnKeys, key, keyword
-from quorumshift.servers.declared.questions import Question
+from quorumshift.config.keys import SAFE, ConfigExtension, key, keyword
+from quorumshift.servers.declared.http_checks import HttpCheck
 from quorumshift.servers.mapping import CHANGE, PLACEHOLDER, request_of
 
 if TYPE_CHECKING:
     from quorumshift.config.raft import Raft
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 PAGE = "docs/servers/any-server.md"
 QUESTIONS = ("ready", "caught_up", "spare", "leader", "drain_if", "drained", "done_if")
@@ -97,7 +97,7 @@ class Declaration:
         return tuple(name for name in (*QUESTIONS, *VALUES, *CHANGES) if getattr(self, name))
 
 
-def _check_readable(raft: Raft, origin: Origin) -> None:
+def _check_readable(raft: Raft, origin: ConfigSource) -> None:
     table: Declaration = raft.options
     if not (table.ready or table.ready_container):
         origin.refuse(
@@ -121,9 +121,9 @@ def _parse(name: str, text: str, *, has_id: bool) -> None:
         raise ValueError("uses {id}, but raft.declared.id is not set. Set it, or use {address}")
     if name in QUESTIONS:
         for line in text.splitlines():
-            Question.parse(line)
+            HttpCheck.parse(line)
     elif name in VALUES:
-        Question.of_value(text)
+        HttpCheck.of_value(text)
     elif not re.fullmatch(CHANGE, PLACEHOLDER.sub("1", text)):
         raise ValueError(
             "must be a request such as 'POST /drain' or 'PUT /settings {\"move\": false}'"
@@ -135,7 +135,7 @@ def _parse(name: str, text: str, *, has_id: bool) -> None:
             raise ValueError("has a request body that is not valid JSON") from None
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     Declaration,
     exclusive={
         "raft.tls": "this dialect does not support TLS",

@@ -23,19 +23,19 @@ from quorumshift.adapters.connection import (
 from quorumshift.adapters.http import SUCCESS, request
 from quorumshift.domain.cluster.observation import (
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     Task,
 )
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.declared.config import VALUES, Declaration
+from quorumshift.servers.declared.http_checks import HttpCheck
 from quorumshift.servers.declared.members import SINGLE_LEADER, rival_leaders, strays
 from quorumshift.servers.declared.metrics import is_metrics_page, read_node_count
-from quorumshift.servers.declared.questions import Question
 from quorumshift.servers.declared.shards import HAS_NO_ONLY_COPY
 from quorumshift.servers.mapping import PLACEHOLDER, filled, request_of
 
@@ -67,7 +67,7 @@ class Answer(NamedTuple):
 
 
 class _Said(NamedTuple):
-    report: Report
+    report: MemberStatus
     members: Any = None
 
 
@@ -97,7 +97,7 @@ class DeclaredNodes:
         found = in_parallel(lambda at: self._report(tasks[at], every, may_stop=at in old), [*tasks])
         said = {one.report.raft_id: one for one in found if isinstance(one, _Said)}
         if tasks and not said:
-            return RaftView((), Membership.UNKNOWN, {}, tuple(map(str, found)))
+            return RaftView((), MemberListSource.UNKNOWN, {}, tuple(map(str, found)))
         reports = {at: one.report for at, one in said.items()}
         answers = {at: one.members for at, one in said.items() if one.members is not None}
         locked = [at for at in tasks if tasks[at].locked_until]
@@ -105,9 +105,9 @@ class DeclaredNodes:
         if self.table.server in SINGLE_LEADER:
             outside |= rival_leaders([at for at in reports if reports[at].leader], locked)
         for at, why in outside.items():
-            reports[at] = Report(at, 0, None, 0, 0, complaint=why)
+            reports[at] = MemberStatus(at, 0, None, 0, 0, unhealthy_reason=why)
         members = tuple(RaftMember(at, at, RaftRole.VOTER) for at in tasks)
-        return RaftView(members, Membership.DECLARED, reports)
+        return RaftView(members, MemberListSource.DECLARED, reports)
 
     def _report(self, task: Task, every: Sequence[Task], *, may_stop: bool) -> _Said | str:
         """Returns why there is none, as a sentence."""
@@ -124,19 +124,23 @@ class DeclaredNodes:
         if ready.yes and table.members:
             ready = self.read("members", address)
         if not ready.yes:
-            return _Said(Report(address, 0, None, 0, 0, complaint=f"is not ready: {ready.text}"))
+            return _Said(
+                MemberStatus(address, 0, None, 0, 0, unhealthy_reason=f"is not ready: {ready.text}")
+            )
         leader = self.ask("leader", address)
         leads = leader.yes if table.leader else table.leader_container in task.healthy
-        report = Report(address, 0, address if leads else None, 0, 0)
+        report = MemberStatus(address, 0, address if leads else None, 0, 0)
         if may_stop:
             report = self._before_release(report, task, every)
         if table.handover and not leader.came:  # it would be stopped without a handover
             report = replace(report, needed=f"may be the leader: {leader.text}")
         return _Said(report, ready.value if table.members else None)
 
-    def _before_release(self, report: Report, task: Task, every: Sequence[Task]) -> Report:
+    def _before_release(
+        self, report: MemberStatus, task: Task, every: Sequence[Task]
+    ) -> MemberStatus:
         if move := task.explain_data_move():
-            copies = self._get("spare", task.address, Question.parse(HAS_NO_ONLY_COPY))
+            copies = self._get("spare", task.address, HttpCheck.parse(HAS_NO_ONLY_COPY))
             if not copies.yes:
                 needed = f"is not safe to stop: {move}, and {copies.text}"
                 return replace(report, needed=needed, loses_data=True)
@@ -165,7 +169,7 @@ class DeclaredNodes:
         yes. ``path``: instead of its own."""
         texts = []
         for line in getattr(self.table, name).splitlines():
-            question = Question.parse(line)
+            question = HttpCheck.parse(line)
             answer = self._get(name, address, question._replace(path=path or question.path))
             if not answer.yes:
                 return answer
@@ -174,9 +178,9 @@ class DeclaredNodes:
 
     def read(self, name: str, address: str) -> Answer:
         """Ask for one of ``VALUES``. It says yes if there is one."""
-        return self._get(name, address, Question.of_value(getattr(self.table, name)))
+        return self._get(name, address, HttpCheck.of_value(getattr(self.table, name)))
 
-    def _get(self, name: str, address: str, question: Question) -> Answer:
+    def _get(self, name: str, address: str, question: HttpCheck) -> Answer:
         if isinstance(own := self._own(address, str(question)), Answer):
             return own
         answer, status, body = self._call("GET", address, filled(question.path, own))

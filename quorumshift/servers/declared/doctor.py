@@ -22,9 +22,9 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.text import and_list
 from quorumshift.servers.declared.config import PAGE, QUESTIONS, Declaration
 from quorumshift.servers.declared.control import Answer, DeclaredNodes
+from quorumshift.servers.declared.http_checks import HttpCheck
 from quorumshift.servers.declared.members import SINGLE_LEADER, rival_leaders, strays
 from quorumshift.servers.declared.only_copy import BROKEN_EXPRESSION, find_broken_keys, rewrite_key
-from quorumshift.servers.declared.questions import Question
 from quorumshift.servers.declared.upgrades import why_spare_is_outdated
 
 if TYPE_CHECKING:
@@ -142,7 +142,7 @@ def check_readiness(checks: Checklist, expected: Expected, facts: Facts, _: Pend
     """Check that ``ready`` asks for more than a sign of life. A path's name is only a hint."""
     table: Declaration = expected.raft.options
     definition = facts[read_definition].value
-    questions = [Question.parse(line) for line in table.ready.splitlines()]
+    questions = [HttpCheck.parse(line) for line in table.ready.splitlines()]
     if any(question.reads_json or not is_liveness_path(question.path) for question in questions):
         return
     fix = f"use a check that fails until the node has caught up ({PAGE})"

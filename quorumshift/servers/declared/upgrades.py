@@ -7,31 +7,31 @@ drafted. For any other server ``deployment.irreversible`` says it.
 
 from __future__ import annotations
 
-from quorumshift.guard.model.versions import MAJOR, MINOR, PATCH, OneWay
+from quorumshift.guard.model.versions import MAJOR, MINOR, PATCH, IrreversibleUpgrades
 from quorumshift.servers.declared.config import Declaration
 
 ONE_WAY = {
     # "Upgrade Elasticsearch": a node cannot be downgraded.
-    "elasticsearch": OneWay(("elasticsearch",), PATCH, at_first_start=True),
+    "elasticsearch": IrreversibleUpgrades(("elasticsearch",), PATCH, at_first_start=True),
     # An older node exits on a folder that a newer one has opened (OpenSearch issue 2405).
-    "opensearch": OneWay(("opensearch",), PATCH, at_first_start=True),
+    "opensearch": IrreversibleUpgrades(("opensearch",), PATCH, at_first_start=True),
     # "Upgrading RabbitMQ", section "Downgrades": they are not supported, and may work for a patch.
-    "rabbitmq": OneWay(("rabbitmq",), MINOR, at_first_start=True),
+    "rabbitmq": IrreversibleUpgrades(("rabbitmq",), MINOR, at_first_start=True),
     # A broker refuses the state of any newer release (its class VersionCompatibilityCheck).
-    "zeebe": OneWay(("zeebe", "camunda"), PATCH, at_first_start=True),
+    "zeebe": IrreversibleUpgrades(("zeebe", "camunda"), PATCH, at_first_start=True),
     # Qdrant migrates its storage at startup, and supports no downgrade (qdrant/landing_page#711).
-    "qdrant": OneWay(("qdrant",), PATCH, at_first_start=True),
+    "qdrant": IrreversibleUpgrades(("qdrant",), PATCH, at_first_start=True),
     # The first new node migrates the database. Only patch releases can run side by side
     # ("Checking if rolling updates are possible").
-    "keycloak": OneWay(("keycloak",), MINOR, at_first_start=True, external_data=True),
+    "keycloak": IrreversibleUpgrades(("keycloak",), MINOR, at_first_start=True, external_data=True),
     # "Upgrade CockroachDB": an upgrade is finalized by itself once all nodes have it.
-    "cockroachdb": OneWay(("cockroach",), MINOR, at_first_start=False),
+    "cockroachdb": IrreversibleUpgrades(("cockroach",), MINOR, at_first_start=False),
     # 7.4 exits on the files of 8.8, and 7.2 on those of 7.4 (Redis issue 14064).
-    "redis": OneWay(("redis",), MINOR, at_first_start=True),
+    "redis": IrreversibleUpgrades(("redis",), MINOR, at_first_start=True),
     # Its file format changed with 9.0, and 9.0.3 reads the files of 9.1.0.
-    "valkey": OneWay(("valkey",), MAJOR, at_first_start=True),
+    "valkey": IrreversibleUpgrades(("valkey",), MAJOR, at_first_start=True),
     # "Downgrade 8.0 to 7.0": not supported, or only with the help of its makers.
-    "mongodb": OneWay(
+    "mongodb": IrreversibleUpgrades(
         ("mongo", "mongodb", "mongodb-community-server", "mongodb-enterprise-server"),
         MINOR,
         at_first_start=True,

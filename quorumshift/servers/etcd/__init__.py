@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import ModuleType
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.guard.model.versions import OneWay
+    from quorumshift.guard.model.versions import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -38,7 +38,7 @@ class Etcd(ServerKind):
     # Configuration
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         from quorumshift.servers.etcd.config import KEYS
 
         return KEYS
@@ -53,11 +53,11 @@ class Etcd(ServerKind):
         joins_need_every_voter=True,
     )
 
-    def one_way(self, settings: Settings) -> OneWay:
+    def one_way(self, settings: Settings) -> IrreversibleUpgrades:
         """See "Upgrade etcd from v3.5 to v3.6": the cluster is upgraded once every member is."""
-        from quorumshift.guard.model.versions import MINOR, OneWay
+        from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 
-        return OneWay((self.name,), MINOR, at_first_start=False)
+        return IrreversibleUpgrades((self.name,), MINOR, at_first_start=False)
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         from quorumshift.servers.etcd.client import EtcdClient

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 ETCD_PORT, ETCD_PEER_PORT = 2379, 2380
 """The ports that etcd registered: for clients, and for other members."""
 
 
-def _check_launcher(configuration: Configuration, origin: Origin) -> None:
+def _check_launcher(configuration: Configuration, origin: ConfigSource) -> None:
     raft, where = configuration.raft, "raft.launcher"
     if not raft.launcher:
         return
@@ -40,7 +40,7 @@ def _check_launcher(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     exclusive={
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",
         "raft.snapshot_days": "this dialect does not support snapshots",

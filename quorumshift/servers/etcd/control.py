@@ -28,8 +28,8 @@ from dataclasses import replace
 
 from quorumshift.adapters.connection import endpoint, has_port, url_host
 from quorumshift.adapters.http import JsonResponse
-from quorumshift.domain.cluster.copies import Comparison
-from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
+from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
     LOOK_AGAIN,
@@ -45,7 +45,7 @@ from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.copies import EtcdCopies
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.view import EtcdStatus, Peers, read_members
-from quorumshift.servers.statuses import NoStatus, voters_of
+from quorumshift.servers.statuses import UnreachableReason, voters_of
 
 _TRANSFER = "/v3/maintenance/transfer-leadership"
 _ADD = "/v3/cluster/member/add"
@@ -136,7 +136,7 @@ class EtcdRaft(Changes):
         """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, _TRANSFER, {"targetID": raft_id})
 
-    def _ask(self, address: str) -> EtcdStatus | NoStatus:
+    def _ask(self, address: str) -> EtcdStatus | UnreachableReason:
         return self._nodes.ask(address)
 
     def _send(self, change: Change, address: str) -> JsonResponse:
@@ -150,7 +150,7 @@ def _has_place(address: str, view: RaftView) -> bool:
     """Whether a confirmed list has a member that the node at ``address`` is, or may become. A voter
     that is listed there, but is not that node, is one whose task is gone."""
     report = view.reports.get(address)
-    return view.membership is Membership.CONFIRMED and any(
+    return view.membership is MemberListSource.CONFIRMED and any(
         member.address == address
         and (member.role is RaftRole.LEARNER or (report and report.raft_id == member.raft_id))
         for member in view.members

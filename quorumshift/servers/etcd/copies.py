@@ -19,7 +19,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.adapters.connection import CallFailed, Deadline, in_parallel
-from quorumshift.domain.cluster.copies import (
+from quorumshift.domain.cluster.replica_consistency import (
     Agreement,
     Comparison,
     Reading,

@@ -32,7 +32,7 @@ from quorumshift.adapters.connection import (
     speaks_tls,
 )
 from quorumshift.adapters.http import COMMON_NAME, NO_PAGE, JsonResponse
-from quorumshift.domain.cluster.observation import Membership, RaftMember, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftMember, RaftView
 from quorumshift.servers.etcd.client import EtcdClient, lacks_token, refuses_us
 from quorumshift.servers.etcd.view import (
     OLDEST,
@@ -43,13 +43,13 @@ from quorumshift.servers.etcd.view import (
     read_status,
 )
 from quorumshift.servers.statuses import (
-    NoStatus,
+    UnreachableReason,
     reports,
     self_bootstrapped,
     several_clusters,
     tls_troubles,
-    unasked,
     unconfirmed,
+    view_if_unqueryable,
     with_addresses,
 )
 
@@ -91,7 +91,7 @@ class EtcdNodes:
         nobody can tell which cluster is the service's.
         """
         asked = tuple(dict.fromkeys(addresses))
-        if (view := unasked(asked, self._client.refresh)) is not None:
+        if (view := view_if_unqueryable(asked, self._client.refresh)) is not None:
             return view
         with self._client.for_one_observation() as reader:
             nodes = copy.copy(self)
@@ -103,12 +103,12 @@ class EtcdNodes:
             answers = list(pool.map(self.ask, asked))
             answers = list(pool.map(self._ask_again, asked, answers))
         statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
-        unreachable = [answer for answer in answers if isinstance(answer, NoStatus)]
+        unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
         apart = self_bootstrapped(statuses, _JOIN_HINT)
         statuses = [one for one in statuses if one.address not in apart]
         if len({one.cluster for one in statuses}) > 1:
             warning = several_clusters(statuses, _JOIN_HINT)
-            return RaftView((), Membership.UNKNOWN, reports(statuses), (warning,))
+            return RaftView((), MemberListSource.UNKNOWN, reports(statuses), (warning,))
         statuses, refusing = _without_refusing(statuses)
         unreachable += refusing
         confirmed = self._confirmed([one.address for one in statuses if one.confirms])
@@ -122,7 +122,9 @@ class EtcdNodes:
                 unconfirmed(statuses, [one.why for one in unreachable], limits), other_cluster=apart
             )
         members, warnings = with_addresses(confirmed, statuses)
-        return RaftView(members, Membership.CONFIRMED, reports(statuses), warnings, limits, apart)
+        return RaftView(
+            members, MemberListSource.CONFIRMED, reports(statuses), warnings, limits, apart
+        )
 
     def _with_role_tested(self, status: EtcdStatus) -> EtcdStatus:
         """Test at the leader whether our user may change members, and not only read."""
@@ -132,44 +134,48 @@ class EtcdNodes:
             status, refusal=self._client.refusal_of_changes(status.address, self._timeout)
         )
 
-    def _ask_again(self, address: str, status: EtcdStatus | NoStatus) -> EtcdStatus | NoStatus:
+    def _ask_again(
+        self, address: str, status: EtcdStatus | UnreachableReason
+    ) -> EtcdStatus | UnreachableReason:
         """Query a learner again if it was queried before any voter had signed us in."""
-        early = isinstance(status, NoStatus) and lacks_token(status.why)
+        early = isinstance(status, UnreachableReason) and lacks_token(status.why)
         return self.ask(address) if early else status
 
-    def ask(self, address: str) -> EtcdStatus | NoStatus:
+    def ask(self, address: str) -> EtcdStatus | UnreachableReason:
         """Return the node's own status, or why it counts as unreachable."""
         deadline = Deadline(self._timeout)
         try:
             status = self.post(address, _STATUS, {})
             if not status.ok:
                 denied = (address, status.message) if refuses_us(status.message) else ("", "")
-                return NoStatus(f"{address} returned {status}", denied=denied)
+                return UnreachableReason(f"{address} returned {status}", denied=denied)
             learner = bool(status.body.get("isLearner"))
             members = None if learner else self._members(address, deadline.remaining(), False)
             refusal = "" if learner else self._client.refusal(address, deadline.remaining())
             return read_status(address, status.body, members, refusal=refusal)
         except Untrusted as error:
-            return NoStatus(f"{address}: {error}", untrusted=address)
+            return UnreachableReason(f"{address}: {error}", untrusted=address)
         except (NotSent, TimedOut, ValueError) as error:
-            return NoStatus(f"{address}: {error}")
+            return UnreachableReason(f"{address}: {error}")
         except NoReply as error:
             return self._other_protocol(address, error, deadline)
 
-    def _other_protocol(self, address: str, error: NoReply, deadline: Deadline) -> NoStatus:
+    def _other_protocol(
+        self, address: str, error: NoReply, deadline: Deadline
+    ) -> UnreachableReason:
         """Find out whether a node that gave no usable answer wants TLS, or gRPC."""
         client, why = self._client, f"{address}: {error}"
         closed_plain = isinstance(error, Closed) and not client.speaks_tls
         if closed_plain and speaks_tls(address, client.port, deadline.remaining()):
-            return NoStatus(why, tls_at=address)
+            return UnreachableReason(why, tls_at=address)
         no_http = isinstance(error, Closed) or isinstance(error.cause, BadStatusLine)
         if no_http and client.could_speak_grpc(address, deadline.remaining()):
-            return NoStatus(f"{address} {_ONLY_GRPC}")
+            return UnreachableReason(f"{address} {_ONLY_GRPC}")
         closed = isinstance(error, Closed) or isinstance(error.cause, SSLEOFError)
         if closed and client.speaks_tls and not client.speaks_grpc:
             # Newer gRPC servers close a TLS connection that has not asked for HTTP/2, unread.
             why += " (if etcd runs with --listen-client-http-urls, set raft.grpc = true)"
-        return NoStatus(why)
+        return UnreachableReason(why)
 
     def post(
         self,
@@ -221,7 +227,7 @@ class EtcdNodes:
 
 def _without_refusing(
     statuses: Sequence[EtcdStatus],
-) -> tuple[list[EtcdStatus], list[NoStatus]]:
+) -> tuple[list[EtcdStatus], list[UnreachableReason]]:
     """Leave out the nodes that refuse our user though others accept it. etcd 3.5.0 to 3.5.4 does so
     after it has got a snapshot, until it is started again (etcd-io/etcd issue 13134)."""
     voters = [one for one in statuses if not one.report.learns]
@@ -229,13 +235,13 @@ def _without_refusing(
     if not any(one.refusal == "" for one in voters):
         return list(statuses), []
     why = "rejected credentials that other nodes accept. Restart etcd on that node"
-    refusing = [NoStatus(f"{one.address} {why} ({one.refusal!r})") for one in refuse]
+    refusing = [UnreachableReason(f"{one.address} {why} ({one.refusal!r})") for one in refuse]
     return [one for one in statuses if one not in refuse], refusing
 
 
 def unsupported(
     statuses: Sequence[EtcdStatus],
-    unreachable: Sequence[NoStatus],
+    unreachable: Sequence[UnreachableReason],
     *,
     confirmed: bool,
     has_user: bool,

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Mapping
 from typing import Any
 
-from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.servers.restore import FILE, Target
 
 _NAME, _CLUSTER, _URLS = "name", "initial-cluster", "initial-advertise-peer-urls"

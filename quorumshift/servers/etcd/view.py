@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from quorumshift.adapters.connection import LOCALHOST, LONGEST_TEXT
-from quorumshift.domain.cluster.observation import RaftMember, RaftRole, Report
+from quorumshift.domain.cluster.observation import MemberStatus, RaftMember, RaftRole
 from quorumshift.servers.statuses import NodeStatus, ip_address, voters_of
 
 Peers = Mapping[tuple[str, int | None], str]
@@ -74,7 +74,7 @@ def read_status(
         raise ValueError("the response is not a valid etcd status")
     leader = number(status.get("leader"))
     own = str(number(header["member_id"]))
-    report = Report(
+    report = MemberStatus(
         raft_id=own,
         term=number(status.get("raftTerm")),
         leader=str(leader) if leader else None,
@@ -84,7 +84,7 @@ def read_status(
         alarms=_alarms(status.get("errors")),
         learns=bool(status.get("isLearner")),
         damaged=_named(status.get("errors"), "CORRUPT"),
-        no_room=_NO_ROOM if own in _named(status.get("errors"), "NOSPACE") else "",
+        no_space_reason=_NO_ROOM if own in _named(status.get("errors"), "NOSPACE") else "",
         cluster=str(number(header.get("cluster_id"))),
     )
     version = str(status.get("version") or "")[:LONGEST_TEXT]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import STATIC, OwnKeys
+from quorumshift.config.keys import STATIC, ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -25,7 +25,7 @@ class Http(ServerKind):
     # Configuration
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         from quorumshift.servers.http.config import KEYS
 
         return KEYS

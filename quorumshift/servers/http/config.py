@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.checks import MOST_CHARACTERS, length_of
-from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, OwnKeys
+from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, ConfigExtension
 from quorumshift.config.raft import STATIC_NEEDS
 from quorumshift.domain.text import and_list
 from quorumshift.servers.mapping import CHANGE, PATH, PLACEHOLDER, POINTER, pick, request_of
@@ -21,7 +21,7 @@ from quorumshift.servers.mapping import CHANGE, PATH, PLACEHOLDER, POINTER, pick
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.raft import Raft
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 PAGE = "docs/servers/your-own-raft.md"
 _OF_ONE_MOMENT = ("id", "term", "leader", "last_index", "applied_index", "members", "committed")
@@ -121,13 +121,13 @@ class AdminApi:
         return str(status) in self.table.get("never", "").split()
 
 
-def _check_readable(raft: Raft, origin: Origin) -> None:
+def _check_readable(raft: Raft, origin: ConfigSource) -> None:
     if raft.http:
         for name, problem in AdminApi(raft.http).mistakes():
             origin.refuse(f"raft.http.{name}", f"{problem} ({PAGE})")
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _check(configuration: Configuration, origin: ConfigSource) -> None:
     raft = configuration.raft
     if raft.http:
         _check_admin_api(configuration, origin)
@@ -143,7 +143,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-def _check_admin_api(configuration: Configuration, origin: Origin) -> None:
+def _check_admin_api(configuration: Configuration, origin: ConfigSource) -> None:
     raft = configuration.raft
     if gaps := AdminApi(raft.http, raft.without, configuration.membership == STATIC).gaps():
         origin.refuse(
@@ -166,7 +166,7 @@ def _check_admin_api(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     exclusive={
         "raft.without": "the other dialects have fixed capabilities",
         "raft.tls": "this dialect does not support TLS",

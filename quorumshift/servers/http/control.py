@@ -35,11 +35,11 @@ from quorumshift.adapters.connection import (
 )
 from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities
@@ -55,7 +55,7 @@ from quorumshift.servers.changes import (
 from quorumshift.servers.http import KIND
 from quorumshift.servers.statuses import (
     NodeStatus,
-    NoStatus,
+    UnreachableReason,
     find,
     ip_address,
     leader_of,
@@ -63,8 +63,8 @@ from quorumshift.servers.statuses import (
     self_bootstrapped,
     several_clusters,
     tls_troubles,
-    unasked,
     unconfirmed,
+    view_if_unqueryable,
     voters_of,
     with_addresses,
 )
@@ -121,26 +121,30 @@ class HttpRaft(Changes):
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Ask all addresses at once, then find the leader whose list counts. Never raises."""
         asked = tuple(dict.fromkeys(addresses))
-        if (view := unasked(asked, self._access.refresh)) is not None:
+        if (view := view_if_unqueryable(asked, self._access.refresh)) is not None:
             return view
         deadline = Deadline(2 * self._timeout)
         answers = self._ask_all(asked, self._timeout)
         statuses = [answer for answer in answers if isinstance(answer, HttpStatus)]
-        unreachable = [answer for answer in answers if isinstance(answer, NoStatus)]
+        unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
         apart = self_bootstrapped(statuses)
         statuses = [one for one in statuses if one.address not in apart]
         limits = () if statuses else (*tls_troubles(unreachable), *_refusals(unreachable))
         limits += tuple(_unsupported(statuses))
         if len({one.cluster for one in statuses}) > 1:
             warning = several_clusters(statuses)
-            return RaftView((), Membership.UNKNOWN, reports(statuses), (warning,), limits, apart)
+            return RaftView(
+                (), MemberListSource.UNKNOWN, reports(statuses), (warning,), limits, apart
+            )
         why = [one.why for one in unreachable]
         for leader in self._leaders(statuses, deadline):
             no = self._why_not(leader, statuses, deadline)
             if not no:
                 listed, warnings = with_addresses(leader.members or (), statuses)
                 reported = reports([one for one in statuses if not _runs_ahead(one, leader)])
-                return RaftView(listed, Membership.CONFIRMED, reported, warnings, limits, apart)
+                return RaftView(
+                    listed, MemberListSource.CONFIRMED, reported, warnings, limits, apart
+                )
             why.append(no)
         return replace(unconfirmed(statuses, why, limits), other_cluster=apart)
 
@@ -181,7 +185,9 @@ class HttpRaft(Changes):
         """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, LEADER, {"id": raft_id})
 
-    def _ask_all(self, addresses: Sequence[str], seconds: float) -> list[HttpStatus | NoStatus]:
+    def _ask_all(
+        self, addresses: Sequence[str], seconds: float
+    ) -> list[HttpStatus | UnreachableReason]:
         with ThreadPoolExecutor(max_workers=max(1, len(addresses))) as pool:
             return list(pool.map(lambda one: self._status(one, seconds), addresses))
 
@@ -235,24 +241,24 @@ class HttpRaft(Changes):
             "follow it"
         )
 
-    def _ask(self, address: str) -> HttpStatus | NoStatus:
+    def _ask(self, address: str) -> HttpStatus | UnreachableReason:
         return self._status(address, self._timeout)
 
-    def _status(self, address: str, seconds: float) -> HttpStatus | NoStatus:
+    def _status(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
         """Return the node's own status, or why it counts as unreachable."""
         deadline = Deadline(seconds)
         try:
             return self._with_ports(self._read(address, seconds))
         except Untrusted as error:
-            return NoStatus(f"{address}: {error}", untrusted=address)
+            return UnreachableReason(f"{address}: {error}", untrusted=address)
         except Closed as error:
             plain = not self._access.speaks_tls
             tls = plain and speaks_tls(address, self._port, deadline.remaining())
-            return NoStatus(f"{address}: {error}", tls_at=address if tls else "")
+            return UnreachableReason(f"{address}: {error}", tls_at=address if tls else "")
         except (NotSent, NoReply, ValueError) as error:
-            return NoStatus(f"{address}: {error}")
+            return UnreachableReason(f"{address}: {error}")
 
-    def _with_ports(self, status: HttpStatus | NoStatus) -> HttpStatus | NoStatus:
+    def _with_ports(self, status: HttpStatus | UnreachableReason) -> HttpStatus | UnreachableReason:
         """Add the known ports to a member list, so that the leader is found through a follower."""
         if isinstance(status, HttpStatus) and has_port(status.address):
             self._own_ports[status.report.raft_id] = status.address
@@ -264,12 +270,12 @@ class HttpRaft(Changes):
         )
         return replace(status, members=members)
 
-    def _read(self, address: str, seconds: float) -> HttpStatus | NoStatus:
+    def _read(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
         """Request and parse the status. Raises ``NotSent``, ``NoReply`` and ``ValueError``."""
         response = self._call("GET", address, STATUS, {}, seconds)
         if not response.ok:
             refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
-            return NoStatus(
+            return UnreachableReason(
                 f"{address} returned {response}", refused=response.status if refuses else 0
             )
         return read_status(address, response.body)
@@ -333,7 +339,7 @@ def _unsupported(statuses: Sequence[HttpStatus]) -> Iterator[str]:
         )
 
 
-def _refusals(unreachable: Sequence[NoStatus]) -> tuple[str, ...]:
+def _refusals(unreachable: Sequence[UnreachableReason]) -> tuple[str, ...]:
     """Return why the nodes refuse the status call, with the remedy."""
     if any(one.refused in STRANGERS for one in unreachable):
         why = next(one.why for one in unreachable if one.refused in STRANGERS)
@@ -374,7 +380,7 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
     roles = {one.raft_id: one.role for one in members}
     learns = roles.get(raft_id) is RaftRole.LEARNER
     leader, cluster = body.get("leader"), _text(body, "cluster")
-    report = Report(
+    report = MemberStatus(
         raft_id=raft_id,
         term=_number(body, "term"),
         leader=None if leader is None else _text(body, "leader"),

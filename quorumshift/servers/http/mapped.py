@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import LONGEST_TEXT, Deadline, NoReply, NotSent
-from quorumshift.domain.cluster.observation import Membership, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
     LOOK_AGAIN,
@@ -33,7 +33,7 @@ from quorumshift.servers.http.control import (
     HttpStatus,
     read_status,
 )
-from quorumshift.servers.statuses import NoStatus, find, ip_address, leader_of, voters_of
+from quorumshift.servers.statuses import UnreachableReason, find, ip_address, leader_of, voters_of
 
 _ROLES = {
     **dict.fromkeys(("true", "voter"), "voter"),
@@ -85,7 +85,7 @@ class MappedRaft(HttpRaft):
                 f"Cannot {what}: no request is configured for this change. Set raft.http.{kind}"
             )
         _, leader = find(leader_of(view), view)
-        if view.membership is not Membership.CONFIRMED or not leader:
+        if view.membership is not MemberListSource.CONFIRMED or not leader:
             asked = ", ".join(via) or "no nodes"
             raise Transient(f"Cannot {what} (queried {asked}): {no_leader(view)} {LOOK_AGAIN}")
         node = self._newcomer(whom) if kind == "admit" else self._member(kind, whom, view)
@@ -152,7 +152,7 @@ class MappedRaft(HttpRaft):
             raise Transient(stalls(what, why) if kind == "transfer" else behind)
         return raft_id, address
 
-    def _read(self, address: str, seconds: float) -> HttpStatus | NoStatus:
+    def _read(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
         deadline, api = Deadline(seconds), self._api
         paths = {fact: api.path(fact) for fact in FACTS if fact in api.table}
         answers = {}
@@ -160,7 +160,9 @@ class MappedRaft(HttpRaft):
             response = self._call("GET", address, path, {}, deadline.remaining())
             if not response.ok:
                 refused = response.status if response.status in STRANGERS else 0
-                return NoStatus(f"{address} returned {response} for GET {path}", refused=refused)
+                return UnreachableReason(
+                    f"{address} returned {response} for GET {path}", refused=refused
+                )
             answers[path] = response.body
         facts = {fact: api.pick(fact, answers[path]) for fact, path in paths.items()}
         return read_status(address, as_agreed(api, address, facts))
@@ -222,7 +224,7 @@ def _shows(view: RaftView, kind: str, whom: str) -> bool:
         "remove": whom not in {one.raft_id for one in view.members},
         "transfer": whom == leader_of(view),
     }
-    return view.membership is Membership.CONFIRMED and shown[kind]
+    return view.membership is MemberListSource.CONFIRMED and shown[kind]
 
 
 def _votes(api: AdminApi, members: Sequence[Any]) -> list[Any]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import SAFE, OwnKeys, keyword, one_of
+from quorumshift.config.keys import SAFE, ConfigExtension, keyword, one_of
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 PAGE = "docs/servers/kafka.md"
 BROKER_PORT, CONTROLLER_PORT = 9092, 9093
@@ -40,7 +40,7 @@ class KafkaOptions:
         return self.sasl_mechanism
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _check(configuration: Configuration, origin: ConfigSource) -> None:
     if configuration.pooled:
         origin.refuse(
             "cluster.services",
@@ -49,7 +49,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     KafkaOptions,
     exclusive={
         "raft.tls": "this dialect does not support TLS",

@@ -24,7 +24,7 @@ from quorumshift.servers.kafka.model import (
     Server,
 )
 from quorumshift.servers.kafka.view import build_view
-from quorumshift.servers.statuses import unasked
+from quorumshift.servers.statuses import view_if_unqueryable
 
 _SOURCES = 2
 """How many brokers are asked for the partitions. Each responds from its own cache, which can be
@@ -44,7 +44,7 @@ class KafkaNodes:
     def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
         """Report whether each task is ready, and whether it may stop."""
         addresses = [task.address for task in tasks]
-        if tasks and (view := unasked(addresses, self._client.access.refresh)):
+        if tasks and (view := view_if_unqueryable(addresses, self._client.access.refresh)):
             return view
         locked = {task.address for task in tasks if task.locked_until}
         cluster = self.read_cluster(addresses, locked)

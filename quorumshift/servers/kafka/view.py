@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterator, Sequence
 
 from quorumshift.domain.cluster.data_loss import add_places, find_misplaced
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     Task,
 )
 from quorumshift.domain.cluster.observation import quorum as majority
@@ -32,11 +32,11 @@ _NO_VOLUME = "its log.dirs isn't on a persistent volume"
 def build_view(cluster: Cluster, tasks: Sequence[Task]) -> RaftView:
     """Return a report for each task. As with a declared server, a node's ID is its address."""
     if tasks and (reasons := _explain_unreadable(cluster)):
-        return RaftView((), Membership.UNKNOWN, {}, reasons)
+        return RaftView((), MemberListSource.UNKNOWN, {}, reasons)
     rules = Rules(cluster, tasks)
     reports = {task.address: report for task in tasks if (report := rules.report(task))}
     members = tuple(RaftMember(task.address, task.address, RaftRole.VOTER) for task in tasks)
-    return RaftView(members, Membership.DECLARED, reports, warnings=dict(rules.warn(tasks)))
+    return RaftView(members, MemberListSource.DECLARED, reports, warnings=dict(rules.warn(tasks)))
 
 
 def _explain_unreadable(cluster: Cluster) -> tuple[str, ...]:
@@ -78,7 +78,7 @@ class Rules:
         self._unreachable = find_unreachable_leaders(cluster.metadata) if cluster.metadata else ()
         self._misplaced = _find_misplaced(cluster, tasks)
 
-    def report(self, task: Task) -> Report | None:
+    def report(self, task: Task) -> MemberStatus | None:
         """Return a task's report, or ``None`` if it didn't respond and nothing depends on it."""
         leads = False
         if server := self._cluster.servers.get(task.address):
@@ -102,13 +102,13 @@ class Rules:
                 return None
         if unready and needed:  # the guard shows only the complaint of a node that has one
             unready = f"{unready}. It is not safe to stop: {needed}"
-        report = Report(
+        report = MemberStatus(
             raft_id=task.address,
             term=0,
             leader=task.address if leads else None,
             last_index=0,
             applied_index=0,
-            complaint=unready and f"is not ready: {unready}",
+            unhealthy_reason=unready and f"is not ready: {unready}",
             needed=needed and f"is not safe to stop: {needed}",
             loses_data=bool(data_loss),
             cannot_leave=leads,  # otherwise the guard would sort by availability zone first

@@ -21,7 +21,7 @@ from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import LONGEST_TEXT, endpoint, url_host
 from quorumshift.servers.nats.config import META_GROUP
 from quorumshift.servers.nats.replies import Json, Server, read_server
-from quorumshift.servers.statuses import NoStatus
+from quorumshift.servers.statuses import UnreachableReason
 
 STEP_DOWN, REMOVE = "$JS.API.META.LEADER.STEPDOWN", "$JS.API.SERVER.REMOVE"
 MOVE = "$JS.API.ACCOUNT.STREAM.MOVE"
@@ -47,7 +47,7 @@ _LIMITS = {
 class NoAnswerError(Exception):
     """A request that got no usable reply. It may have been carried out."""
 
-    def __init__(self, status: NoStatus, *, other_handshake: bool = False) -> None:
+    def __init__(self, status: UnreachableReason, *, other_handshake: bool = False) -> None:
         """``other_handshake``: the server may expect TLS and its greeting in the other order."""
         super().__init__(status.why)
         self.status, self.other_handshake = status, other_handshake
@@ -70,11 +70,11 @@ class NatsClient:
 
     def servers(
         self, addresses: Sequence[str], probes: Mapping[str, Json]
-    ) -> list[Server | NoStatus]:
+    ) -> list[Server | UnreachableReason]:
         """Ask all addresses at once about themselves. ``probes``: requests whose replies do not
         matter; a server that denies one counts as unreachable."""
 
-        async def ask_all() -> list[Server | NoStatus]:
+        async def ask_all() -> list[Server | UnreachableReason]:
             return await asyncio.gather(*(self._server(one, probes) for one in addresses))
 
         return asyncio.run(ask_all())
@@ -94,7 +94,7 @@ class NatsClient:
         replies = self.request(address, {f"{_SERVER}.{one}.ROUTEZ": {} for one in processes})
         return [str(reply.get("server", {}).get("name")) for reply in replies]
 
-    async def _server(self, address: str, probes: Mapping[str, Json]) -> Server | NoStatus:
+    async def _server(self, address: str, probes: Mapping[str, Json]) -> Server | UnreachableReason:
         """Each server has its own users. So the secret's other version is tried too, and kept if it
         works."""
         first = await self._greeted(address, probes)
@@ -106,7 +106,9 @@ class NatsClient:
         self._unrotated.discard(address)
         return first
 
-    async def _greeted(self, address: str, probes: Mapping[str, Json]) -> Server | NoStatus:
+    async def _greeted(
+        self, address: str, probes: Mapping[str, Json]
+    ) -> Server | UnreachableReason:
         """A server with ``handshake_first`` does not greet before TLS, and nothing announces that.
         So the other order is tried too, and kept if it works."""
         try:
@@ -188,9 +190,9 @@ class NatsClient:
             cause, greeted = (*reported, error)[0], bool(connection._server_info)
             status = self._why(address, cause, greeted=greeted, signed_in=signed_in)
             if connection._server_info.get("tls_required") and not self.access.speaks_tls:
-                status = NoStatus(f"{address}: the server requires TLS", tls_at=address)
+                status = UnreachableReason(f"{address}: the server requires TLS", tls_at=address)
             if signed_in and isinstance(cause, TimeoutError):
-                status = NoStatus(f"{address}: request timed out after {seconds:g} s")
+                status = UnreachableReason(f"{address}: request timed out after {seconds:g} s")
             mismatch = isinstance(cause, TimeoutError) or _is_plain_text(cause)
             other = self.access.speaks_tls and mismatch and not greeted
             raise NoAnswerError(status, other_handshake=other) from None
@@ -198,38 +200,42 @@ class NatsClient:
             with contextlib.suppress(*_FAILURES):
                 await asyncio.wait_for(connection.close(), 0.2)
 
-    def _why(self, address: str, error: Exception, *, greeted: bool, signed_in: bool) -> NoStatus:
+    def _why(
+        self, address: str, error: Exception, *, greeted: bool, signed_in: bool
+    ) -> UnreachableReason:
         text = str(error).removeprefix("nats: ")[:LONGEST_TEXT]
         # The server words one of its limits as a denial.
         if option := next((name for words, name in _LIMITS.items() if words in text.lower()), ""):
-            return NoStatus(f"{address}: {text} (raise {option})")
+            return UnreachableReason(f"{address}: {text} (raise {option})")
         if _is_denial(error):
-            return NoStatus(f"{address}: {text}", denied=(address, text))
+            return UnreachableReason(f"{address}: {text}", denied=(address, text))
         if isinstance(error, errors.NoRespondersError):
             text = "no responders for the request"
-            return NoStatus(
+            return UnreachableReason(
                 f"{address}: {text}", denied=(address, "the user is not in the system account")
             )
         if isinstance(error, ssl.SSLError) and not self.access.speaks_tls:
-            return NoStatus(f"{address}: the server requires TLS", tls_at=address)
+            return UnreachableReason(f"{address}: the server requires TLS", tls_at=address)
         if isinstance(error, ssl.SSLCertVerificationError):
             why = f"{address}: the server's certificate is not trusted ({error.verify_message})"
-            return NoStatus(why, untrusted=address)
+            return UnreachableReason(why, untrusted=address)
         if isinstance(error, TimeoutError):
             hint = ""
             if greeted:
                 hint = " during login (if you use auth_callout, add the user to auth_users)"
             elif not self.access.speaks_tls:
                 hint = " (a server with handshake_first only responds to TLS)"
-            return NoStatus(f"{address}: timed out after {self.timeout:g} s{hint}")
+            return UnreachableReason(f"{address}: timed out after {self.timeout:g} s{hint}")
         if isinstance(error, ConnectionError) and greeted and not signed_in:
-            return NoStatus(
+            return UnreachableReason(
                 f"{address}: the server closed the connection before login (it may have reached "
                 "max_connections)"
             )
         if isinstance(error, OSError | errors.Error):
-            return NoStatus(f"{address}: {text}")
-        return NoStatus(f"{address}: could not parse the response ({error!r:.{LONGEST_TEXT}})")
+            return UnreachableReason(f"{address}: {text}")
+        return UnreachableReason(
+            f"{address}: could not parse the response ({error!r:.{LONGEST_TEXT}})"
+        )
 
 
 def _is_denial(error: Exception) -> bool:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 CLIENT_PORT, ROUTE_PORT = 4222, 6222
 META_GROUP = "_meta_"
@@ -16,7 +16,7 @@ META_GROUP = "_meta_"
 MANUAL = "docs/servers/nats.md"
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _check(configuration: Configuration, origin: ConfigSource) -> None:
     if not configuration.raft.secret:
         origin.refuse(
             "raft.secret",
@@ -27,7 +27,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("raft.voters", 'must be "all", because every JetStream server is a voter')
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     exclusive={
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",

@@ -16,8 +16,8 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from quorumshift.domain.cluster.copies import Agreement, Comparison, cannot_tell_now
-from quorumshift.domain.cluster.observation import Membership, RaftView, quorum
+from quorumshift.domain.cluster.observation import MemberListSource, RaftView, quorum
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison, cannot_tell_now
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.text import comma_list
 from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, refuse_if_leader
@@ -28,7 +28,7 @@ from quorumshift.servers.nats.placement import AT_ONCE, must_move, next_moves, o
 from quorumshift.servers.nats.replies import Json, Replica, Server, raft_id_of
 from quorumshift.servers.nats.versions import AIMS_LEADERSHIP
 from quorumshift.servers.nats.view import meta_leader, view_of
-from quorumshift.servers.statuses import NoStatus, unasked
+from quorumshift.servers.statuses import UnreachableReason, view_if_unqueryable
 
 _RIGHTS_SECONDS = 300.0
 """How long the user's rights count as tested."""
@@ -86,11 +86,11 @@ class NatsRaft:
 
     def compare(self, addresses: Sequence[str]) -> Comparison:
         """See ``ports.Comparing``."""
-        if view := unasked(addresses, self._client.access.refresh):
+        if view := view_if_unqueryable(addresses, self._client.access.refresh):
             return cannot_tell_now(" ".join(view.unknown).removesuffix("."))
         earlier = self._recent()
         answers = self._client.servers(list(dict.fromkeys(addresses)), {})
-        if silent := [one.why for one in answers if isinstance(one, NoStatus)]:
+        if silent := [one.why for one in answers if isinstance(one, UnreachableReason)]:
             return cannot_tell_now("; ".join(silent))
         servers = [one for one in answers if isinstance(one, Server)]
         return self._sample(servers, earlier, moving=True).comparison()
@@ -98,7 +98,7 @@ class NatsRaft:
     def why_unreachable(self, address: str) -> str:
         """See ``ports.CheckedRaft``."""
         (found,) = self._client.servers([address], {})
-        if isinstance(found, NoStatus):
+        if isinstance(found, UnreachableReason):
             return found.why
         return (
             ""
@@ -224,13 +224,13 @@ class NatsRaft:
         return samples
 
     def _observe(self, addresses: Sequence[str]) -> tuple[RaftView, list[Server]]:
-        if view := unasked(addresses, self._client.access.refresh):
+        if view := view_if_unqueryable(addresses, self._client.access.refresh):
             return view, []
         addresses, now = list(dict.fromkeys(addresses)), time.monotonic()
         probes = self._probes if now >= self._allowed_until else {}
         answers = dict(zip(addresses, self._client.servers(addresses, probes), strict=True))
         view = view_of(answers, self._trailing, managed=self._managed)
-        if probes and view.membership is Membership.CONFIRMED:
+        if probes and view.membership is MemberListSource.CONFIRMED:
             self._allowed_until = now + _RIGHTS_SECONDS
         servers = [one for one in answers.values() if isinstance(one, Server)]
         self._last_poll = time.time(), servers
@@ -247,7 +247,7 @@ class NatsRaft:
         leader = meta_leader(servers)
         if view.unsupported:
             raise ChangeRefused(f"Cannot {what}: {' '.join(view.unsupported)}")
-        if leader is None or view.membership is not Membership.CONFIRMED:
+        if leader is None or view.membership is not MemberListSource.CONFIRMED:
             raise Transient(f"Cannot {what}: {' '.join(view.unknown)} {LOOK_AGAIN}")
         listed = {one.raft_id for one in view.members}
         members = {one.raft_id: one for one in servers if one.size and one.raft_id in listed}

@@ -19,7 +19,7 @@ from dataclasses import replace
 from enum import Enum, auto
 from typing import NamedTuple
 
-from quorumshift.domain.cluster.copies import Comparison, Reading, compare
+from quorumshift.domain.cluster.replica_consistency import Comparison, Reading, compare
 from quorumshift.servers.nats.replies import Messages, Replica, Server
 from quorumshift.servers.nats.versions import COMPARES_CONSUMERS, dotted
 

@@ -18,11 +18,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     quorum,
 )
 from quorumshift.domain.cluster.storage import NodeData
@@ -31,7 +31,7 @@ from quorumshift.servers.nats.config import MANUAL
 from quorumshift.servers.nats.placement import cannot_leave, foreseen, over_limit, sole_copies
 from quorumshift.servers.nats.replies import Peer, Replica, Server, raft_id_of
 from quorumshift.servers.nats.versions import OLDEST, bridge, dotted, too_old
-from quorumshift.servers.statuses import NoStatus, ip_address, own_list, tls_troubles
+from quorumshift.servers.statuses import UnreachableReason, ip_address, own_list, tls_troubles
 
 HEARD_SECONDS = 3.0
 """A peer that was heard more recently than three heartbeats is alive."""
@@ -40,10 +40,12 @@ _MOST_NAMED = 5
 _ADDRESS_IN_NAME = re.compile(r"(?<!\d)\d{1,3}([.-])\d{1,3}\1\d{1,3}\1\d{1,3}(?!\d)")
 
 
-def view_of(answers: Mapping[str, Server | NoStatus], trailing: int, *, managed: bool) -> RaftView:
+def view_of(
+    answers: Mapping[str, Server | UnreachableReason], trailing: int, *, managed: bool
+) -> RaftView:
     """Return the view. ``answers``: by address. ``trailing``: how many entries a replica may be
     behind. ``managed``: a node's data end with its task."""
-    silent = {at: one for at, one in answers.items() if isinstance(one, NoStatus)}
+    silent = {at: one for at, one in answers.items() if isinstance(one, UnreachableReason)}
     answering = [one for one in answers.values() if isinstance(one, Server)]
     servers = [one for one in answering if one.size]
     leader = meta_leader(servers)
@@ -55,7 +57,7 @@ def view_of(answers: Mapping[str, Server | NoStatus], trailing: int, *, managed:
             or "all nodes responded to the status request"
         )
         text = f"Cannot read the member list: the JetStream meta group has no leader ({because})."
-        return RaftView((), Membership.UNKNOWN, reports, (text,), unsupported)
+        return RaftView((), MemberListSource.UNKNOWN, reports, (text,), unsupported)
     where = {one.raft_id: one.address for one in answering}
     places = {peer: where.get(peer.raft_id) or _place(peer) for peer in leader.peers}
     members = (
@@ -65,11 +67,11 @@ def view_of(answers: Mapping[str, Server | NoStatus], trailing: int, *, managed:
     listed = [one for one in servers if one.raft_id in {member.raft_id for member in members}]
     if doubt := _unconfirmed(leader, listed):
         warning = own_list(leader.address, doubt)
-        return RaftView(members, Membership.LOCAL, reports, (warning,), unsupported)
+        return RaftView(members, MemberListSource.LOCAL, reports, (warning,), unsupported)
     absent = {peer: at for peer, at in places.items() if peer.raft_id not in where}
     unknown = tuple(_unlocated(absent, silent.keys() - set(places.values())))
     incomplete = _some(list(_incomplete(listed, len(members), trailing)), "{} more not shown.")
-    view = RaftView(members, Membership.CONFIRMED, reports, unknown, unsupported)
+    view = RaftView(members, MemberListSource.CONFIRMED, reports, unknown, unsupported)
     data = {server.address: _describe_data(server) for server in listed}
     return replace(view, incomplete=incomplete, warnings=_warnings(listed, managed), data=data)
 
@@ -121,25 +123,25 @@ def _unlocated(absent: Mapping[Peer, str], unmatched: set[str]) -> Iterator[str]
 
 def _report(
     server: Server, servers: Sequence[Server], leader: Server | None, trailing: int, managed: bool
-) -> Report:
+) -> MemberStatus:
     # Terms are compared, so they count only if every server reports one.
     comparable = all(one.position for one in servers)
     term, last, applied = server.position if comparable and server.position else (0, 0, 0)
     peers = leader.peers if leader else ()
     lagging = (_behind(one, trailing) for one in peers if one.raft_id == server.raft_id)
     alone = sole_copies(server, managed=managed)
-    return Report(
+    return MemberStatus(
         raft_id=server.raft_id,
         term=term,
         leader=raft_id_of(server.leader) if server.leader else None,
         last_index=last,
         applied_index=applied,
-        complaint=_too_old(server)
+        unhealthy_reason=_too_old(server)
         or (_too_new(server, servers) if managed else "")
         or next(lagging, ""),
         sole_copies=_some([one.title for one in alone], "{} more"),
         cannot_leave=managed and cannot_leave(server, servers),
-        no_room=_no_room(server, servers),
+        no_space_reason=_no_room(server, servers),
     )
 
 
@@ -231,7 +233,7 @@ def _too_new(server: Server, servers: Sequence[Server]) -> str:
 
 
 def _unsupported(
-    servers: Sequence[Server], silent: Sequence[NoStatus], leader: Server | None
+    servers: Sequence[Server], silent: Sequence[UnreachableReason], leader: Server | None
 ) -> Iterator[str]:
     """A new task with wrong settings only fails to join. So most of these count only while they
     keep us from seeing the cluster."""

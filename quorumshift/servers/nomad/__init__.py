@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
-from quorumshift.guard.model.versions import MINOR, OneWay
+from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 from quorumshift.servers.autopilot import AutopilotKind, Table
 
 if TYPE_CHECKING:
@@ -34,9 +34,9 @@ class Nomad(AutopilotKind):
     )
     whole_snapshots_from = (1, 9)  # hashicorp/nomad issue 23665
 
-    def one_way(self, settings: Settings) -> OneWay:
+    def one_way(self, settings: Settings) -> IrreversibleUpgrades:
         """By "Upgrade Nomad", a server can be downgraded only by provisioning the cluster anew."""
-        return OneWay(self.images, MINOR, at_first_start=True)
+        return IrreversibleUpgrades(self.images, MINOR, at_first_start=True)
 
 
 KIND = Nomad()

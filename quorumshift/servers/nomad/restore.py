@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.recovery.lone_restart import ManualStep
+from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.servers.restore import FILE, Target
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import FROM_DATABASE, OwnKeys
+from quorumshift.config.keys import FROM_DATABASE, ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, LimitedContract
 from quorumshift.servers.base import ServerKind
 
@@ -28,7 +28,7 @@ class Snaketron(ServerKind):
     # Configuration
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         from quorumshift.servers.snaketron.config import KEYS
 
         return KEYS

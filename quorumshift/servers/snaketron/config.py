@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import FROM_DATABASE, OwnKeys
+from quorumshift.config.keys import FROM_DATABASE, ConfigExtension
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _check(configuration: Configuration, origin: ConfigSource) -> None:
     database = configuration.database
     if configuration.discovery.kind != FROM_DATABASE:
         if database.reader_secret:
@@ -38,7 +38,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     exclusive={
         "discovery.kind": '"postgres" discovery reads SnakeTron\'s servers table',
         "database.reader_secret": "the Lambda functions only read a database for SnakeTron",

@@ -23,12 +23,12 @@ from urllib.parse import urlsplit
 from quorumshift.adapters.connection import LONGEST_TEXT, NoReply, NotSent, in_parallel
 from quorumshift.adapters.grpc import UNIMPLEMENTED, Declined
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     NodeCapabilities,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
 )
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
@@ -78,11 +78,11 @@ class NodeStatus:
         """A sort key: the greater, the more up to date."""
         return self.term, self.applied_index
 
-    def report(self, raft_id: str) -> Report:
+    def report(self, raft_id: str) -> MemberStatus:
         """The node's report. ``raft_id``: its id."""
         # A node that names itself and does not lead will lead soon, or has just stopped.
         named = None if self.leader == raft_id and not self.leads else self.leader
-        return Report(
+        return MemberStatus(
             raft_id=raft_id,
             term=self.term,
             leader=named,
@@ -242,25 +242,25 @@ def view_of(answers: Round) -> RaftView:
 
 def _listed(
     answers: Round,
-) -> tuple[tuple[RaftMember, ...], Membership, tuple[str, ...]]:
+) -> tuple[tuple[RaftMember, ...], MemberListSource, tuple[str, ...]]:
     """The member list, how it was learnt, and the warnings about it."""
     confirmed = [one for one in answers.statuses if one.confirmed and one.members]
     if confirmed:
-        return max(confirmed, key=lambda one: one.fresh).members, Membership.CONFIRMED, ()
+        return max(confirmed, key=lambda one: one.fresh).members, MemberListSource.CONFIRMED, ()
     own = max((one for one in answers.statuses if one.members), key=lambda o: o.fresh, default=None)
     if any(not one.extended for one in answers.leaders):
         if own is not None:
-            return own.members, Membership.INFERRED, ()
+            return own.members, MemberListSource.INFERRED, ()
         return _inferred(answers)
     if own is not None:
-        return own.members, Membership.LOCAL, (own_list(own.address, answers.because),)
+        return own.members, MemberListSource.LOCAL, (own_list(own.address, answers.because),)
     text = f"No node returned the member list ({answers.because})."
-    return (), Membership.UNKNOWN, (text,)
+    return (), MemberListSource.UNKNOWN, (text,)
 
 
 def _inferred(
     answers: Round,
-) -> tuple[tuple[RaftMember, ...], Membership, tuple[str, ...]]:
+) -> tuple[tuple[RaftMember, ...], MemberListSource, tuple[str, ...]]:
     """The members of a cluster that speaks the first contract, pieced together from who answers.
 
     Every living node joined by itself, and votes unless it is still catching up. A node that speaks
@@ -293,10 +293,10 @@ def _inferred(
         for address, why in answers.unreachable.items()
         if answers.table.ids(address)
     ]
-    return tuple(members), Membership.INFERRED, tuple(warnings)
+    return tuple(members), MemberListSource.INFERRED, tuple(warnings)
 
 
-def _reports(answers: Round, members: Sequence[RaftMember]) -> dict[str, Report]:
+def _reports(answers: Round, members: Sequence[RaftMember]) -> dict[str, MemberStatus]:
     """Reports by address. A node whose id is not known counts as the one member that is listed at
     its address."""
     listed = Counter(member.address for member in members)
@@ -360,7 +360,7 @@ class SnaketronNodes:
         if not asked:
             return RaftView(
                 (),
-                Membership.UNKNOWN,
+                MemberListSource.UNKNOWN,
                 {},
                 (*self.table.warnings, "There are no node addresses to query."),
             )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import NodeApi, ServerKind
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
-    from quorumshift.guard.model.versions import OneWay
+    from quorumshift.guard.model.versions import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -26,7 +26,7 @@ class Vault(ServerKind):
     # Configuration
 
     @property
-    def own_keys(self) -> OwnKeys:
+    def own_keys(self) -> ConfigExtension:
         from quorumshift.servers.vault.config import KEYS
 
         return KEYS
@@ -42,11 +42,11 @@ class Vault(ServerKind):
         newer_may_lead=False,  # a newer active node may change what is stored
     )
 
-    def one_way(self, settings: Settings) -> OneWay:
+    def one_way(self, settings: Settings) -> IrreversibleUpgrades:
         """Vault must not fail over to an older release. A standby converts nothing."""
-        from quorumshift.guard.model.versions import PATCH, OneWay
+        from quorumshift.guard.model.versions import PATCH, IrreversibleUpgrades
 
-        return OneWay((self.name,), PATCH, at_first_start=False)
+        return IrreversibleUpgrades((self.name,), PATCH, at_first_start=False)
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         from quorumshift.servers.vault.client import VaultClient
@@ -86,7 +86,7 @@ class Vault(ServerKind):
     def judge_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
-        from quorumshift.servers.vault.traps import judge
+        from quorumshift.servers.vault.unsafe_settings import judge
 
         return judge(container, serving)
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import CHECKED, OwnKeys, key
+from quorumshift.config.keys import CHECKED, ConfigExtension, key
 
 if TYPE_CHECKING:
     from quorumshift.config.raft import Raft
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 API_PORT, CLUSTER_PORT = 8200, 8201
 _NAME = r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}"
@@ -39,7 +39,7 @@ class Login:
     """The auth method's ``sts_region``. Omit it if Vault uses the global STS endpoint."""
 
 
-def _check_login(raft: Raft, origin: Origin) -> None:
+def _check_login(raft: Raft, origin: ConfigSource) -> None:
     if not (raft.options.role or raft.secret):
         origin.refuse(
             "raft.dialect",
@@ -48,7 +48,7 @@ def _check_login(raft: Raft, origin: Origin) -> None:
         )
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     Login,
     exclusive={
         "raft.snapshot_days": "this dialect does not support snapshots",

@@ -28,7 +28,7 @@ from quorumshift.domain.cluster.observation import RaftView, quorum
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import LOOK_AGAIN
-from quorumshift.servers.statuses import NoStatus, ip_address, unasked
+from quorumshift.servers.statuses import UnreachableReason, ip_address, view_if_unqueryable
 from quorumshift.servers.vault.client import (
     LONG_SECONDS,
     RAFT,
@@ -90,19 +90,19 @@ class VaultRaft:
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """See ``ports.RaftControl``."""
-        if view := unasked(addresses, self._client.access.refresh):
+        if view := view_if_unqueryable(addresses, self._client.access.refresh):
             return view
         return view_of(self._survey(addresses), managed=self._managed)
 
     def why_unreachable(self, address: str) -> str:
         """See ``ports.CheckedRaft``."""
         status = self._ask(address)
-        return status.why if isinstance(status, NoStatus) else ""
+        return status.why if isinstance(status, UnreachableReason) else ""
 
     def _survey(self, addresses: Sequence[str]) -> Survey:
         answers = in_parallel(self._ask, list(dict.fromkeys(addresses)))
         statuses = tuple(one for one in answers if isinstance(one, Status))
-        seen = Survey(statuses, tuple(one for one in answers if isinstance(one, NoStatus)))
+        seen = Survey(statuses, tuple(one for one in answers if isinstance(one, UnreachableReason)))
         cluster = own_cluster(statuses)
         claims = (one for one in statuses if one.active_since and one.cluster == cluster)
         if active := max(claims, key=lambda one: one.last_index, default=None):
@@ -111,24 +111,24 @@ class VaultRaft:
         named = {one: _with_id(one, seen.peers) for one in seen.statuses}
         return replace(seen, statuses=tuple(named.values()), active=active and named[active])
 
-    def _ask(self, address: str) -> Status | NoStatus:
+    def _ask(self, address: str) -> Status | UnreachableReason:
         try:
             return self._status(address)
         except Untrusted as error:
-            return NoStatus(f"{address}: {error}", untrusted=address)
+            return UnreachableReason(f"{address}: {error}", untrusted=address)
         except Denied as error:
-            return NoStatus(f"{address}: {error}", denied=(address, str(error)))
+            return UnreachableReason(f"{address}: {error}", denied=(address, str(error)))
         except CallFailed as error:
             plain = not (isinstance(error, NotSent) or self._client.access.speaks_tls)
             secure = plain and speaks_tls(address, self._client.port, SECONDS / 4)
             hint = _PROXY_PROTOCOL if isinstance(error, Closed) and not secure else ""
-            return NoStatus(
+            return UnreachableReason(
                 f"{address}: {error}{hint}",
                 tls_at=address if secure else "",
                 refused=error.status if isinstance(error, Failed) else 0,
             )
         except _NOT_UNDERSTOOD:
-            return NoStatus(
+            return UnreachableReason(
                 f"{address}: could not parse the response (check that the server is Vault)"
             )
 

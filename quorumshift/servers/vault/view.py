@@ -17,15 +17,15 @@ from dataclasses import dataclass
 from http import HTTPStatus
 
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     quorum,
 )
 from quorumshift.domain.text import comma_list
-from quorumshift.servers.statuses import NodeStatus, NoStatus, tls_troubles, with_addresses
+from quorumshift.servers.statuses import NodeStatus, UnreachableReason, tls_troubles, with_addresses
 from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported
 
 
@@ -65,7 +65,7 @@ class Survey:
     """What was gathered in one observation."""
 
     statuses: tuple[Status, ...] = ()
-    unreachable: tuple[NoStatus, ...] = ()
+    unreachable: tuple[UnreachableReason, ...] = ()
     active: Status | None = None
     peers: tuple[Peer, ...] = ()
     term: int = 0
@@ -126,9 +126,9 @@ def view_of(seen: Survey, *, managed: bool) -> RaftView:
     located = [NodeStatus(at, cluster, report, None) for at, report in reports.items()]
     members, warnings = with_addresses(listed, located)
     if seen.confirmed:
-        membership, unknown = Membership.CONFIRMED, warnings
+        membership, unknown = MemberListSource.CONFIRMED, warnings
     else:
-        membership = Membership.LOCAL if members else Membership.UNKNOWN
+        membership = MemberListSource.LOCAL if members else MemberListSource.UNKNOWN
         unknown = (seen.unconfirmed or _why_no_list(seen), *warnings)
     limits, risks = _unsupported(seen, managed), _warnings(seen, cluster)
     return RaftView(members, membership, reports, unknown, limits, foreign, warnings=risks)
@@ -152,16 +152,16 @@ def _warnings(seen: Survey, cluster: str) -> dict[str, str]:
     return found
 
 
-def _report(node: Status, seen: Survey, managed: bool) -> Report:
+def _report(node: Status, seen: Survey, managed: bool) -> MemberStatus:
     active = seen.active
-    return Report(
+    return MemberStatus(
         raft_id=node.node_id,
         term=seen.term,
         leader=active.node_id if active and node.follows == active.follows else None,
         last_index=node.last_index,
         applied_index=node.applied_index,
         cluster=node.cluster,
-        complaint=_complaint(node, seen, managed),
+        unhealthy_reason=_complaint(node, seen, managed),
     )
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import SAFE, STATIC, OwnKeys, key
+from quorumshift.config.keys import SAFE, STATIC, ConfigExtension, key
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.schema import Origin
+    from quorumshift.config.schema import ConfigSource
 
 PAGE = "docs/servers/zookeeper.md"
 CLIENT_PORT, PEER_PORT, ELECTION_PORT = 2181, 2888, 3888
@@ -27,7 +27,7 @@ class Admin:
     """The AdminServer's port. It must match ZooKeeper's ``admin.serverPort`` setting."""
 
 
-def _check(configuration: Configuration, origin: Origin) -> None:
+def _check(configuration: Configuration, origin: ConfigSource) -> None:
     raft = configuration.raft
     if configuration.layout.has_load_balancer:
         origin.refuse(
@@ -64,7 +64,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
         )
 
 
-KEYS = OwnKeys(
+KEYS = ConfigExtension(
     Admin,
     exclusive={
         "raft.snapshot_days": "this dialect does not support snapshots",

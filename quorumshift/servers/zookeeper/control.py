@@ -17,11 +17,11 @@ from kazoo.exceptions import BadArgumentsError, NoAuthError, ZookeeperError
 from kazoo.protocol.serialization import Reconfig
 
 from quorumshift.adapters.connection import CallFailed, Deadline, url_host
-from quorumshift.domain.cluster.copies import Comparison
 from quorumshift.domain.cluster.observation import RaftView, quorum
+from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, refuse_if_leader
-from quorumshift.servers.statuses import NoStatus, find
+from quorumshift.servers.statuses import UnreachableReason, find
 from quorumshift.servers.zookeeper import KIND
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.copies import ZooKeeperCopies
@@ -140,7 +140,7 @@ class ZooKeeperRaft:
             raise Transient(f"Cannot {what}: {at} returned {error!r}. {LOOK_AGAIN}") from None
         except CallFailed as error:  # it may have been made
             now = self._nodes.ask(at)
-            if isinstance(now, NoStatus) or not done(now.ensemble):
+            if isinstance(now, UnreachableReason) or not done(now.ensemble):
                 raise Transient(f"Cannot {what}: {at}: {error}. {LOOK_AGAIN}") from None
 
 

@@ -21,7 +21,7 @@ from kazoo.exceptions import NoAuthError, ZookeeperError
 from kazoo.protocol.serialization import CheckVersion, Transaction, write_string
 
 from quorumshift.adapters.connection import CallFailed, Deadline
-from quorumshift.domain.cluster.copies import (
+from quorumshift.domain.cluster.replica_consistency import (
     Comparison,
     Reading,
     can_never_tell,

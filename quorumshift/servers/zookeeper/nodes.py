@@ -29,13 +29,18 @@ from quorumshift.adapters.connection import (
     speaks_tls,
 )
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
 )
-from quorumshift.servers.statuses import NoStatus, ip_address, tls_troubles, unasked
+from quorumshift.servers.statuses import (
+    UnreachableReason,
+    ip_address,
+    tls_troubles,
+    view_if_unqueryable,
+)
 from quorumshift.servers.zookeeper.client import Session, ZooKeeperClient
 from quorumshift.servers.zookeeper.config import OLDEST, PAGE, SUPPORTED, TOO_NEW
 
@@ -105,12 +110,12 @@ class Status:
 
 
 @dataclass(frozen=True, slots=True)
-class Unsupported(NoStatus):
+class Unsupported(UnreachableReason):
     """A server that waiting cannot make readable."""
 
 
 @dataclass(frozen=True, slots=True)
-class Standalone(NoStatus):
+class Standalone(UnreachableReason):
     """A server that was started without a member list."""
 
 
@@ -144,7 +149,7 @@ class Nodes:
 
     def observe(self, addresses: Sequence[str]) -> tuple[RaftView, Status | None]:
         """Return the view, and the server whose member list it has. Never raises."""
-        if nothing := unasked(addresses, self._client.access.refresh):
+        if nothing := view_if_unqueryable(addresses, self._client.access.refresh):
             return nothing, None
         asked = list(dict.fromkeys(addresses))
         answers = dict(zip(asked, in_parallel(self.ask, asked), strict=True))
@@ -162,10 +167,12 @@ class Nodes:
                 f"list are. After a restore, {CONFIG} still lists the original ensemble's members "
                 f"({PAGE})."
             )
-            return replace(view, members=(), membership=Membership.UNKNOWN, unknown=(why,)), None
+            return replace(
+                view, members=(), membership=MemberListSource.UNKNOWN, unknown=(why,)
+            ), None
         return view, source
 
-    def ask(self, address: str) -> Status | NoStatus:
+    def ask(self, address: str) -> Status | UnreachableReason:
         """Return the server's status, or why it has none."""
         deadline = Deadline(self._timeout)
         try:
@@ -173,26 +180,26 @@ class Nodes:
             if not said:
                 raise NoReply("the server closed the connection")
         except Untrusted as error:
-            return NoStatus(f"{address}: {error}", untrusted=address)
+            return UnreachableReason(f"{address}: {error}", untrusted=address)
         except CallFailed as error:
             plain = isinstance(error, NoReply) and not self._client.access.speaks_tls
             # A TLS port stays silent, because a record's header is longer than a word.
             secure = plain and speaks_tls(address, self._client.port, self._timeout / 2)
-            return NoStatus(f"{address}: {error}", tls_at=address if secure else "")
+            return UnreachableReason(f"{address}: {error}", tls_at=address if secure else "")
         try:
             return _refusal(address, said) or self._status(address, said, deadline)
         except CallFailed as error:
-            return NoStatus(f"{address} could not commit a test write: {error}")
+            return UnreachableReason(f"{address} could not commit a test write: {error}")
         except NoAuthError:
             return Unsupported(f"{address} denied read access to {CONFIG}. {NEEDS_RIGHTS}")
         except ZookeeperError as error:
             if error.args == (_NOT_SIGNED_IN,):
                 return Unsupported(f"{address} {_NEEDS_SIGN_IN}")
-            return NoStatus(f"{address} returned {error!r}")
+            return UnreachableReason(f"{address} returned {error!r}")
         except ValueError as error:
             return Unsupported(f"Cannot use the member list from {address}: {error}")
 
-    def _status(self, address: str, said: str, deadline: Deadline) -> Status | NoStatus:
+    def _status(self, address: str, said: str, deadline: Deadline) -> Status | UnreachableReason:
         fields = dict(re.findall(r"^(\w+): (\w+)", said, re.M))
         with self._client.session(address, deadline) as session:
             _commit(session, CheckVersion(CONFIG, -1))
@@ -200,7 +207,7 @@ class Nodes:
             zxid, mode = session.zxid, fields["Mode"]
             obstacle = _obstacle(session) if self._managed and mode == "leader" else ""
         if mode == "leader" and int(fields["Zxid"], 16) >> 32 != zxid >> 32:
-            return NoStatus(
+            return UnreachableReason(
                 f"{address} reported itself as the leader, but an election finished during the "
                 "check"
             )
@@ -211,10 +218,10 @@ class Nodes:
         return Status(address, raft_id, mode, zxid, ensemble, users, obstacle)
 
 
-def _refusal(address: str, said: str) -> NoStatus | None:
+def _refusal(address: str, said: str) -> UnreachableReason | None:
     """Why the answer to ``srvr`` shows that no session is worth opening."""
     if "not currently serving" in said or "Mode: read-only" in said:
-        return NoStatus(f"{address} {_NO_LEADER}")
+        return UnreachableReason(f"{address} {_NO_LEADER}")
     found = re.search(
         r"\AZookeeper version: (\d+)\.(\d+)\..*^Connections: \d+$.*^Zxid: 0x[0-9a-f]+$"
         r".*^Mode: (leader|follower|observer|standalone)$",
@@ -258,10 +265,10 @@ def _obstacle(session: Session) -> str:
 
 
 def combine(
-    answers: Mapping[str, Status | NoStatus], *, static: bool = False
+    answers: Mapping[str, Status | UnreachableReason], *, static: bool = False
 ) -> tuple[RaftView, Status | None]:
     """Return the view of these answers, and the server whose member list it has. Pure."""
-    failed = [one for one in answers.values() if isinstance(one, NoStatus)]
+    failed = [one for one in answers.values() if isinstance(one, UnreachableReason)]
     statuses = [one for one in answers.values() if isinstance(one, Status)]
     apart = [at for at, one in answers.items() if isinstance(one, Standalone)]
     if together := [one for one in statuses if len(one.ensemble.servers) > 1]:
@@ -284,7 +291,7 @@ def combine(
                 " A leader with leaderServes=no also responds this way, and that setting is not "
                 "supported."
             )
-        return RaftView((), Membership.UNKNOWN, {}, (why,), unsupported, others), None
+        return RaftView((), MemberListSource.UNKNOWN, {}, (why,), unsupported, others), None
     leaders = [one for one in statuses if one.mode == "leader"]
     source = max(statuses, key=lambda one: (one.epoch, one in leaders, one.zxid))
     reports = {one.address: _report(one, leaders) for one in statuses}
@@ -307,7 +314,9 @@ def combine(
         for one in members
         if one.address not in reports and not ip_address(one.address)
     ]
-    view = RaftView(members, Membership.CONFIRMED, reports, tuple(unknown), unsupported, others)
+    view = RaftView(
+        members, MemberListSource.CONFIRMED, reports, tuple(unknown), unsupported, others
+    )
     return view, source
 
 
@@ -324,9 +333,9 @@ def _members(
         yield RaftMember(raft_id, address, RaftRole.VOTER if server.votes else RaftRole.LEARNER)
 
 
-def _report(status: Status, leaders: Sequence[Status]) -> Report:
+def _report(status: Status, leaders: Sequence[Status]) -> MemberStatus:
     index = status.zxid & 0xFFFFFFFF
-    return Report(
+    return MemberStatus(
         raft_id=status.raft_id,
         term=status.epoch,
         leader=next((one.raft_id for one in leaders if one.epoch == status.epoch), None),

@@ -9,8 +9,8 @@ from typing import Any
 from awsstage.testing.service import Stage, engine, service, until
 from quorumshift.adapters.aws.logs import EvidenceLog, TaskLogs
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.serialization import to_json
 from tests.adapters.aws.api import Api
 
 CHECK = HookResult("AfterInstall", True, "3 tasks", {"term": 7})

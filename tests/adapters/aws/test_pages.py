@@ -11,7 +11,7 @@ import pytest
 from botocore import xform_name
 
 from quorumshift.adapters.aws.alarms import described
-from quorumshift.adapters.aws.client import Client, every
+from quorumshift.adapters.aws.client import Client, paginate
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.adapters.aws.listeners import ListenerRoute
@@ -68,7 +68,7 @@ def test_a_list_without_an_end_ends() -> None:
         return {"items": [], "nextToken": "the same"}
 
     with pytest.raises(Transient, match=r"returned more than \d+ pages"):
-        list(every(operation, "items"))
+        list(paginate(operation, "items"))
 
 
 def in_pages(key: str, items: list[Any], token: str = "nextToken", sent: str = "") -> Any:

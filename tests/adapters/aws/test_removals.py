@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from quorumshift.probe.sandbox.surroundings import LONGEST_SECONDS, Removals
+from quorumshift.probe.sandbox.infrastructure import LONGEST_SECONDS, Removals
 from tests.usecases.test_retries import Clock
 
 

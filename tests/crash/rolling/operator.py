@@ -6,7 +6,7 @@ import json
 import re
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.report.answers import command_in
+from quorumshift.report.status_summary import command_in
 from tests.crash.rolling.everyday import ASLEEP
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from quorumshift.cli import guard_views as commands
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.guard.decisions import advice, rescue, verdict
 from quorumshift.guard.decisions.duties import warnings
-from quorumshift.guard.decisions.nodes import Cluster
+from quorumshift.guard.decisions.nodes import ReplacementPlanner
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.attended import ATTENDED_ENGINES, NO_EVENTS, SPOKEN_AGAINST, AttendedWorld
@@ -238,7 +238,7 @@ def test_only_skipping_the_bake_excuses_a_missing_bake(rule, failures, monkeypat
 def test_skipping_the_bake_does_not_excuse_releasing_two_voters(monkeypatch):
     monkeypatch.setattr("quorumshift.guard.decisions.baking.unproven", lambda *_: [])
     for rule in ("is_behind_another", "is_needed", "lacks_locks"):
-        monkeypatch.setattr(Cluster, rule, lambda *_: False)
+        monkeypatch.setattr(ReplacementPlanner, rule, lambda *_: False)
     assert {"second", "quorum"} <= run_after_skipping("baking", "pace@0+120")
 
 
@@ -273,7 +273,7 @@ PLANTED = {
     ),
     "the advice does not help": (
         ("static,outside", "hang@0#1", "sick"),
-        [(Cluster, "victim", None), (advice, "hung", lambda *_: [])],
+        [(ReplacementPlanner, "victim", None), (advice, "find_hung_nodes", lambda *_: [])],
     ),
     "a message and status differ": (
         ("static,outside", "hang@0#3", "views"),

@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.guard.aws.fleet import NamedAlarms
 from quorumshift.guard.decisions import baking, completion, decision, gates, verdict
 from quorumshift.guard.decisions.duties import unfollowed
-from quorumshift.guard.decisions.nodes import Cluster
+from quorumshift.guard.decisions.nodes import ReplacementPlanner
+from quorumshift.usecases.custom_checks import OwnChecks
 from quorumshift.usecases.maintenance import Maintainer
-from quorumshift.usecases.own_checks import OwnChecks
 from tests.crash import machines
 from tests.crash.campaign import again, run, tally_of_seeds
 from tests.crash.faults import read
@@ -86,7 +86,10 @@ def test_a_hold_outlasts_its_locks_and_ends_with_the_next_deployment(shape):
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", ["double", "static"])
 def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, monkeypatch):
-    observe, refused = RollingWorld._observe, RaftView((), Membership.UNKNOWN, {}, ("No token.",))
+    observe, refused = (
+        RollingWorld._observe,
+        RaftView((), MemberListSource.UNKNOWN, {}, ("No token.",)),
+    )
 
     def with_expired_token(world, addresses):
         return refused if 2000 < world.hub.now - BEGAN < 29000 else observe(world, addresses)
@@ -396,7 +399,11 @@ def test_schedules_of_several_end_safely(part, record_property):
 PLANTED = {
     "the next node does not wait for the last one": (
         ("static", "", "second"),
-        (Cluster, "victim", property(lambda self: next(iter(_outdated_and_locked(self)), None))),
+        (
+            ReplacementPlanner,
+            "victim",
+            property(lambda self: next(iter(_outdated_and_locked(self)), None)),
+        ),
     ),
     "the first node does not bake": (
         ("static", "", "unbaked"),
@@ -408,7 +415,7 @@ PLANTED = {
     ),
     "the dead voters of a version that votes by itself stay": (
         ("joining,outside,hold", "bad:crashes@0 task@600#9", "quorum"),
-        (Cluster, "_remove_dead", lambda self: None),
+        (ReplacementPlanner, "_remove_dead", lambda self: None),
     ),
     "alarms are not read": (
         ("one-more,outside", "bad:alarm@0", "bad"),
@@ -451,9 +458,9 @@ def test_a_deployment_that_ends_while_its_last_old_task_still_stops_is_found(mon
     """That takes a task that stops for longer than the cluster must be stable."""
     monkeypatch.setattr("tests.crash.rolling.scheduler.STOPS_SECONDS", 30.0)
     assert RollingWorld(engine="rolling:double").run().kinds == ()
-    monkeypatch.setattr(decision, "unsettled", lambda services: {})
-    monkeypatch.setattr(completion, "unsettled", lambda services: {})
-    monkeypatch.setattr(gates, "unsettled", lambda services: {})
+    monkeypatch.setattr(decision, "find_unfinished_deployments", lambda services: {})
+    monkeypatch.setattr(completion, "find_unfinished_deployments", lambda services: {})
+    monkeypatch.setattr(gates, "find_unfinished_deployments", lambda services: {})
     assert "again" in RollingWorld(engine="rolling:double").run().kinds
 
 

@@ -28,11 +28,11 @@ from quorumshift.config.keys import MANAGED, STATIC
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.data import key_at, to_json
 from quorumshift.domain.handover.lock_record import MOST_MINUTES, TAG, LockRecord
+from quorumshift.domain.serialization import key_at, to_json
 from quorumshift.guard.model.record import id_for
 from quorumshift.guard.model.services import ServiceState
-from quorumshift.guard.model.state import Earlier, State
+from quorumshift.guard.model.state import Earlier, GuardState
 from quorumshift.guard.model.versions import Image, Version, fingerprint
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM
@@ -333,10 +333,10 @@ class RollingWorld(World):
         installed = json.dumps(to_json(self._installed()))
         self.aws.tables.items["state"] = item | {"value": {"S": installed}}
 
-    def _installed(self) -> State:
+    def _installed(self) -> GuardState:
         """The installation has stored what ran. A case may still change that revision's image."""
         names = [*self.service.counts]
-        state = State(good=dict.fromkeys(names, Version(OLD)))
+        state = GuardState(good=dict.fromkeys(names, Version(OLD)))
         if everyday.EARLIER in self.setup and not self.is_tagged:
             earlier = Earlier(dict.fromkeys(names, Version(self.register(FIRST))))
             state = replace(state, earlier=(earlier,))

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import product
 
-from quorumshift.domain.cluster.observation import RaftMember, Report
+from quorumshift.domain.cluster.observation import MemberStatus, RaftMember
 
 
 def places(
-    members: Sequence[RaftMember], tasks: Sequence[str], reports: Mapping[str, Report]
+    members: Sequence[RaftMember], tasks: Sequence[str], reports: Mapping[str, MemberStatus]
 ) -> list[dict[str, str | None]]:
     """Every way to assign the members to tasks that contradicts no report.
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.domain.cluster.copies import (
+from quorumshift.domain.cluster.replica_consistency import (
     MOST_SHOWN,
     Agreement,
     Comparison,
@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.copies import (
     cannot_tell_now,
     compare,
 )
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 
 
 def reading(values, subject="the keys"):

@@ -27,12 +27,12 @@ from quorumshift.domain.cluster.health import (
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     RaftRole,
 )
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.serialization import from_json, to_json
 from tests.domain import cases
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import NOW, TERM, fleet, node, observations, policies
@@ -99,8 +99,10 @@ def test_proceed_agrees_with_trying_every_failure(
         for many in range(policy.tolerance + 1)
         for dead in combinations(voters, many)
     )
-    inferred = observation.membership is Membership.INFERRED and policy.allow_inferred
-    known = (observation.membership is Membership.CONFIRMED or inferred) and not observation.unknown
+    inferred = observation.membership is MemberListSource.INFERRED and policy.allow_inferred
+    known = (
+        observation.membership is MemberListSource.CONFIRMED or inferred
+    ) and not observation.unknown
     enough = len(voters) >= max(1, policy.minimum_voters)
     verdict = assess(observation, policy)
     assert (verdict.decision is Decision.PROCEED) is (survives and known and enough)
@@ -127,8 +129,8 @@ def test_the_guard_agrees_with_ending_every_task(
         leader = leads(observation)
         assert leader is not None
         assert leader.address not in ended
-        inferred = observation.membership is Membership.INFERRED and policy.allow_inferred
-        assert observation.membership is Membership.CONFIRMED or inferred
+        inferred = observation.membership is MemberListSource.INFERRED and policy.allow_inferred
+        assert observation.membership is MemberListSource.CONFIRMED or inferred
 
 
 def test_the_message_names_the_voter_and_what_to_do() -> None:
@@ -141,8 +143,10 @@ def test_the_message_names_the_voter_and_what_to_do() -> None:
     assert (verdict.evidence.leader, verdict.evidence.tolerance) == ("b1", 0)
 
 
-@pytest.mark.parametrize("membership", [Membership.LOCAL, Membership.INFERRED, Membership.UNKNOWN])
-def test_unconfirmed_membership_is_never_proceed(membership: Membership) -> None:
+@pytest.mark.parametrize(
+    "membership", [MemberListSource.LOCAL, MemberListSource.INFERRED, MemberListSource.UNKNOWN]
+)
+def test_unconfirmed_membership_is_never_proceed(membership: MemberListSource) -> None:
     observation = replace(fleet(3, 0), membership=membership)
     assert assess(observation, Policy()).decision is Decision.WAIT
     assert termination_guard(observation, Colour.GREEN, Policy()).decision is Decision.WAIT
@@ -174,7 +178,7 @@ def test_an_alarm_is_named_even_if_something_else_is_in_doubt() -> None:
 
 def test_an_unworkable_cluster_is_not_waited_for() -> None:
     unworkable = ("Authentication is on.",)
-    seen = replace(fleet(3, 0), membership=Membership.LOCAL, unsupported=unworkable)
+    seen = replace(fleet(3, 0), membership=MemberListSource.LOCAL, unsupported=unworkable)
     for verdict in (assess(seen, Policy()), termination_guard(seen, Colour.GREEN, Policy())):
         assert (verdict.decision, verdict.reasons) == (Decision.ABORT, unworkable)
 
@@ -194,7 +198,7 @@ def test_the_evidence_is_the_same_in_any_order_of_the_nodes() -> None:
 
 
 def test_an_inferred_member_list_does_not_prove_a_quorum() -> None:
-    seen = replace(fleet(3, 0, silent="b2 b3"), membership=Membership.INFERRED)
+    seen = replace(fleet(3, 0, silent="b2 b3"), membership=MemberListSource.INFERRED)
     verdict = assess(seen, Policy(allow_inferred=True))
     assert verdict.decision is Decision.ABORT
     assert "there is no quorum (2 required)" in verdict.sentence
@@ -210,7 +214,12 @@ def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
 @pytest.mark.parametrize(
     ("seen", "minimum", "decision", "says"),
     [
-        (replace(fleet(2, 0), membership=Membership.LOCAL), 3, Decision.WAIT, "may be out of date"),
+        (
+            replace(fleet(2, 0), membership=MemberListSource.LOCAL),
+            3,
+            Decision.WAIT,
+            "may be out of date",
+        ),
         (fleet(3, 0, leader=""), 3, Decision.WAIT, "an election is in progress"),
         (fleet(3, 0, silent="b3", leader=""), 3, Decision.WAIT, "b3 did not respond"),
         (fleet(5, 0, behind="b4 b5"), 3, Decision.WAIT, "2 of 5 voters are unhealthy"),
@@ -297,7 +306,7 @@ class TestGuard:
         assert termination_guard(observation, Colour.BLUE, Policy()).decision is Decision.WAIT
 
     def test_without_nodes_it_is_not_safe(self) -> None:
-        observation = replace(fleet(0, 0), membership=Membership.CONFIRMED)
+        observation = replace(fleet(0, 0), membership=MemberListSource.CONFIRMED)
         assert termination_guard(observation, Colour.BLUE, Policy()).decision is Decision.ABORT
 
 
@@ -377,7 +386,7 @@ def test_nobody_is_measured_against_a_silent_node() -> None:
 
 
 def test_limited_nodes_are_not_blamed_for_a_list_that_a_member_told() -> None:
-    seen = replace(fleet(3, 0, limited="b1"), membership=Membership.LOCAL)
+    seen = replace(fleet(3, 0, limited="b1"), membership=MemberListSource.LOCAL)
     assert not never_confirmable(seen, health_of(seen, POLICY), POLICY)
     assert membership_problems(seen, POLICY) == (
         "The member list was not confirmed by a quorum: it comes from a single member and may be "
@@ -468,7 +477,7 @@ def test_a_member_without_a_task_does_not_count() -> None:
 
 
 def test_a_doubt_about_the_members_comes_before_a_missing_leader() -> None:
-    unsure = replace(HANDED_OVER, membership=Membership.LOCAL)
+    unsure = replace(HANDED_OVER, membership=MemberListSource.LOCAL)
     verdict = termination_guard(unsure, Colour.BLUE, Policy())
     assert verdict.decision is Decision.WAIT
     assert "was not confirmed by a quorum" in verdict.sentence

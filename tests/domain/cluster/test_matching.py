@@ -14,13 +14,13 @@ from quorumshift.domain.cluster.matching import CALM_SECONDS, combine, wait_afte
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     Node,
     RaftMember,
     RaftRole,
     RaftView,
     Replacement,
-    Report,
     Task,
     quorum,
 )
@@ -29,14 +29,14 @@ from tests.domain.cluster.join_oracle import places
 from tests.domain.strategies import fleet
 
 
-def view(*members: RaftMember, **reports: Report) -> RaftView:
-    return RaftView(members, Membership.CONFIRMED, reports)
+def view(*members: RaftMember, **reports: MemberStatus) -> RaftView:
+    return RaftView(members, MemberListSource.CONFIRMED, reports)
 
 
 class TestCombine:
     blue = Task("task/1", "a", Colour.BLUE, ready=True, locked_until=5.0)
     member = RaftMember("id-a", "a", RaftRole.VOTER)
-    report = Report("id-a", 3, "id-a", 10, 10)
+    report = MemberStatus("id-a", 3, "id-a", 10, 10)
 
     def test_a_task_and_its_member_are_one_node(self) -> None:
         seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(self.member, a=self.report))
@@ -86,7 +86,7 @@ class TestCombine:
     def test_everything_else_is_passed_on(self) -> None:
         seen = combine(at=1.0, tasks=[], desired=3, view=view(self.member), unknown=["x"])
         assert (seen.at, seen.desired, seen.unknown) == (1.0, 3, ("x",))
-        assert seen.membership is Membership.CONFIRMED
+        assert seen.membership is MemberListSource.CONFIRMED
 
     def test_what_is_wanted_and_what_cannot_work_are_passed_on(self) -> None:
         told, leaves = replace(view(), unsupported=("x",)), Replacement("1", 3, 0.0)
@@ -118,8 +118,8 @@ def voter(raft_id: str, address: str) -> RaftMember:
     return RaftMember(raft_id, address, RaftRole.VOTER)
 
 
-def says(raft_id: str) -> Report:
-    return Report(raft_id, 5, "1", 100, 100)
+def says(raft_id: str) -> MemberStatus:
+    return MemberStatus(raft_id, 5, "1", 100, 100)
 
 
 THREE = [task("a"), task("b"), task("c")]
@@ -267,7 +267,7 @@ def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
         for number, one in enumerate(tasks, 1)
         if draw(st.sampled_from([True, True, False]))
     }
-    return tasks, RaftView(tuple(members), Membership.CONFIRMED, told)
+    return tasks, RaftView(tuple(members), MemberListSource.CONFIRMED, told)
 
 
 @pytest.mark.extended

@@ -17,7 +17,7 @@ from quorumshift.domain.cluster.health import (
 )
 from quorumshift.domain.cluster.observation import (
     Colour,
-    Membership,
+    MemberListSource,
     quorum,
 )
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
@@ -93,21 +93,24 @@ class TestLimitedNodesInTheVerdict:
 
     def test_without_a_leader_it_waits(self) -> None:
         electing = replace(
-            fleet(3, 0, limited="b1 b2 b3", leader=""), membership=Membership.INFERRED
+            fleet(3, 0, limited="b1 b2 b3", leader=""), membership=MemberListSource.INFERRED
         )
         assert assess(electing, Policy()).decision is Decision.WAIT
         assert assess(electing, self.allowed).decision is Decision.WAIT
 
     def test_under_a_fully_capable_leader_it_waits(self) -> None:
         led = fleet(3, 3, voters="b1 b2 b3 g1", leader="g1", limited="b1 b2 b3")
-        assert assess(replace(led, membership=Membership.LOCAL), Policy()).decision is Decision.WAIT
+        assert (
+            assess(replace(led, membership=MemberListSource.LOCAL), Policy()).decision
+            is Decision.WAIT
+        )
 
     def test_allow_inferred_allows_the_inferred_list_and_nothing_else(self) -> None:
         assert membership_problems(OLD, self.allowed) == ()
         doubtful = replace(OLD, unknown=("The table cannot be read.",))
         assert membership_problems(doubtful, self.allowed) == ("The table cannot be read.",)
         assert assess(doubtful, self.allowed).decision is Decision.WAIT
-        for membership in (Membership.LOCAL, Membership.UNKNOWN):
+        for membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN):
             verdict = assess(replace(OLD, membership=membership), self.allowed)
             assert verdict.decision is Decision.WAIT
 

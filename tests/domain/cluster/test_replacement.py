@@ -10,7 +10,7 @@ import pytest
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     RaftRole,
     Replacement,
     Task,
@@ -108,7 +108,7 @@ def test_a_lock_of_somebody_else_does_not_hold_it() -> None:
 
 
 def test_nobody_is_without_a_vote_while_the_member_list_is_in_doubt() -> None:
-    doubted = replace(seen(), membership=Membership.LOCAL)
+    doubted = replace(seen(), membership=MemberListSource.LOCAL)
     assert progress(doubted) is ReplacementProgress.MOVING
 
 

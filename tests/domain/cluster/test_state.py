@@ -11,7 +11,7 @@ import pytest
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     RaftRole,
 )
@@ -25,7 +25,7 @@ from quorumshift.domain.cluster.state import (
     log_end,
     parse_cluster_state,
 )
-from quorumshift.domain.data import to_json
+from quorumshift.domain.serialization import to_json
 from tests.domain.strategies import fleet
 
 
@@ -45,7 +45,7 @@ def without_quorum(
         return replace(node, report=report)
 
     nodes = tuple(with_log(node) for node in seen.nodes)
-    return replace(seen, nodes=nodes, membership=Membership.LOCAL)
+    return replace(seen, nodes=nodes, membership=MemberListSource.LOCAL)
 
 
 def lost(seen: ClusterObservation) -> LostQuorum:
@@ -87,12 +87,12 @@ def test_an_election_is_no_loss() -> None:
 def test_a_list_that_a_quorum_confirmed_proves_that_there_is_one() -> None:
     """Two of three were late with their own answer."""
     seen = without_quorum(3, silent="b2 b3")
-    assert find_lost_quorum(replace(seen, membership=Membership.CONFIRMED)) is None
+    assert find_lost_quorum(replace(seen, membership=MemberListSource.CONFIRMED)) is None
 
 
 def test_nobody_knows_what_is_lost_if_no_node_tells_who_votes() -> None:
     seen = fleet(3, 0, voters="")
-    assert find_lost_quorum(replace(seen, membership=Membership.UNKNOWN)) is None
+    assert find_lost_quorum(replace(seen, membership=MemberListSource.UNKNOWN)) is None
 
 
 @pytest.mark.parametrize(
@@ -201,7 +201,7 @@ def test_after_a_stop_blue_is_the_goal_if_it_exists() -> None:
 
 
 WELL = fleet(3, 1)
-LOST = replace(fleet(5, 0, gone="b3 b4", silent="b5"), membership=Membership.LOCAL)
+LOST = replace(fleet(5, 0, gone="b3 b4", silent="b5"), membership=MemberListSource.LOCAL)
 
 
 @pytest.mark.parametrize("seen", [WELL, LOST])

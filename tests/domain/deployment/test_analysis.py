@@ -17,7 +17,7 @@ from quorumshift.domain.deployment.analysis import (
     parse_metric,
 )
 from quorumshift.domain.deployment.checks import Answer
-from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, Traffic
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, HookResult, Traffic
 from tests.adapters.aws.api import model
 
 
@@ -39,7 +39,7 @@ def test_it_is_over_after_any_no_and_after_the_last_yes() -> None:
 def test_each_step_is_kept_with_the_first_and_the_last_look_at_it() -> None:
     analysis = Analysis(0)
     for look, green in enumerate((0, 1, 1, 20, 50, 50, 50), start=1):
-        rollout = Deployment("d-1", Progress.RUNNING, traffic=Traffic(100 - green, green))
+        rollout = Deployment("d-1", DeploymentStatus.RUNNING, traffic=Traffic(100 - green, green))
         analysis = moved(analysis, rollout, 1000 + look, look)
     shares = (Share(1, 1002, 1003, 2), Share(20, 1004, 1004, 4), Share(50, 1005, 1007, 5))
     assert analysis == Analysis(1001, shares)

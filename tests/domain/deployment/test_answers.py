@@ -6,8 +6,8 @@ import pytest
 
 from quorumshift.domain.deployment.progress import (
     Deployment,
+    DeploymentStatus,
     HookResult,
-    Progress,
     answers_that_count,
     at_step,
     given_at,
@@ -50,29 +50,29 @@ def test_a_logged_answer_tells_its_step() -> None:
 @pytest.mark.parametrize(
     ("progress", "another", "says"),
     [
-        (Progress.RUNNING, "", ""),
-        (Progress.RUNNING, "d-9", ""),
-        (Progress.STOPPED, "", ""),
-        (Progress.FAILED, "", ""),
+        (DeploymentStatus.RUNNING, "", ""),
+        (DeploymentStatus.RUNNING, "d-9", ""),
+        (DeploymentStatus.STOPPED, "", ""),
+        (DeploymentStatus.FAILED, "", ""),
         (
-            Progress.SUCCEEDED,
+            DeploymentStatus.SUCCEEDED,
             "",
             "Deployment d-1 has already succeeded and can no longer be reversed.",
         ),
         (
-            Progress.STOPPED,
+            DeploymentStatus.STOPPED,
             "d-9",
             "Deployment d-9 is in progress and has taken over control of the voters and their "
             "locks.",
         ),
         (
-            Progress.FAILED,
+            DeploymentStatus.FAILED,
             "d-9",
             "Deployment d-9 is in progress and has taken over control of the voters and their "
             "locks.",
         ),
         (
-            Progress.SUCCEEDED,
+            DeploymentStatus.SUCCEEDED,
             "d-9",
             "Deployment d-9 is in progress and has taken over control of the voters and their "
             "locks.",
@@ -80,6 +80,6 @@ def test_a_logged_answer_tells_its_step() -> None:
     ],
 )
 def test_votes_belong_to_a_rollout_until_it_succeeds_or_another_starts(
-    progress: Progress, another: str, says: str
+    progress: DeploymentStatus, another: str, says: str
 ) -> None:
     assert overtaken(Deployment("d-1", progress), another) == says

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
@@ -16,14 +16,14 @@ from quorumshift.domain.deployment.approval import (
     asking,
     asking_for_handover,
     is_final,
+    is_unsafe_to_stop,
     may_be_final,
-    must_go_on,
 )
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStage,
+    DeploymentStatus,
     HookResult,
-    Progress,
     StageStatus,
 )
 from quorumshift.domain.execution_state import DeployState
@@ -59,7 +59,7 @@ GREEN = ("g1", "g2", "g3")
 
 def rollout(stage: StageStatus) -> Deployment:
     stages = (DeploymentStage("AfterAllowTraffic", stage),)
-    return Deployment("d-1", Progress.RUNNING, stages, irreversible=True)
+    return Deployment("d-1", DeploymentStatus.RUNNING, stages, irreversible=True)
 
 
 @pytest.mark.parametrize(
@@ -80,13 +80,13 @@ def test_it_is_final_once_the_last_old_voter_has_left(
     seen = cluster(green=GREEN, voters=voters)
     assert is_final(rollout(stage), seen) is final
     assert not is_final(replace(rollout(stage), irreversible=False), seen)
-    assert not is_final(replace(rollout(stage), progress=Progress.STOPPED), seen)
+    assert not is_final(replace(rollout(stage), progress=DeploymentStatus.STOPPED), seen)
 
 
 def test_while_the_votes_move_an_unknown_voter_may_be_an_old_one() -> None:
     moving = rollout(StageStatus.RUNNING)
     assert not is_final(moving, None)
-    for membership in (Membership.LOCAL, Membership.UNKNOWN):
+    for membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN):
         seen = cluster(green=GREEN, voters=GREEN, membership=membership)
         assert not is_final(moving, seen)
         assert is_final(rollout(StageStatus.DONE), seen)
@@ -107,7 +107,9 @@ def test_the_same_revision_again_can_always_be_undone() -> None:
 
 @pytest.mark.parametrize("irreversible", [True, False])
 def test_what_the_engine_does_not_stop_any_more_is_final(irreversible: bool) -> None:
-    ending = Deployment("d-1", Progress.RUNNING, irreversible=irreversible, unstoppable=True)
+    ending = Deployment(
+        "d-1", DeploymentStatus.RUNNING, irreversible=irreversible, unstoppable=True
+    )
     assert may_be_final(ending)
     assert is_final(ending, None)
 
@@ -117,8 +119,8 @@ def test_it_must_go_on_if_too_few_blue_tasks_are_seen_after_the_handover() -> No
     nodes = (replace(one, task=None) if one.address in ("b1", "b2") else one for one in seen.nodes)
     few = replace(seen, nodes=tuple(nodes))
     done = replace(rollout(StageStatus.DONE), irreversible=False)
-    assert must_go_on(done, few)
-    assert not must_go_on(done, seen)
-    assert not must_go_on(done, None)
-    assert not must_go_on(replace(done, stages=()), few)
-    assert not must_go_on(replace(done, progress=Progress.STOPPED), few)
+    assert is_unsafe_to_stop(done, few)
+    assert not is_unsafe_to_stop(done, seen)
+    assert not is_unsafe_to_stop(done, None)
+    assert not is_unsafe_to_stop(replace(done, stages=()), few)
+    assert not is_unsafe_to_stop(replace(done, progress=DeploymentStatus.STOPPED), few)

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 
 from quorumshift.domain.deployment.approval import HANDOVER, PAUSES, TRAFFIC
-from quorumshift.domain.deployment.marks import (
+from quorumshift.domain.deployment.metadata import (
     LONGEST_DESCRIPTION,
     TAG,
     Suspension,
-    build_mark,
+    build_metadata,
+    build_preemption_record,
     describe,
-    make_room,
-    mark_for,
-    read_mark,
+    hash_execution_id,
+    parse_metadata,
     read_suspensions,
     suspended,
 )
@@ -27,50 +27,50 @@ ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:12"
 
 
 def test_a_mark_is_read_back_behind_the_longest_description() -> None:
-    mark = mark_for("arn:execution:1", ARN)
+    mark = build_metadata("arn:execution:1", ARN)
     text = describe("x" * 300, mark)
     assert len(text) == LONGEST_DESCRIPTION
-    assert read_mark(text) == mark
+    assert parse_metadata(text) == mark
     assert mark.revision == 12
 
 
 def test_the_two_hundred_characters_of_a_request_survive() -> None:
-    assert describe("y" * 200, mark_for("e", ARN)).startswith("y" * 200 + " [")
+    assert describe("y" * 200, build_metadata("e", ARN)).startswith("y" * 200 + " [")
 
 
 def test_other_executions_have_other_marks() -> None:
-    assert mark_for("e1", ARN) != mark_for("e2", ARN)
+    assert build_metadata("e1", ARN) != build_metadata("e2", ARN)
 
 
 def test_texts_of_others_are_no_marks() -> None:
-    assert read_mark(None) is None
-    assert read_mark("by hand") is None
-    assert read_mark("[quorumshift 123456789abc r1] and more") is None
+    assert parse_metadata(None) is None
+    assert parse_metadata("by hand") is None
+    assert parse_metadata("[quorumshift 123456789abc r1] and more") is None
 
 
 def test_a_mark_tells_what_served_by_then_where_that_is_of_the_same_family() -> None:
     older = ARN.removesuffix("12") + "11"
-    mark = mark_for("e", ARN, older)
-    assert (mark.revision, mark.over) == (12, 11)
-    assert read_mark(describe("new menu", mark)) == mark
-    assert mark.execution == mark_for("e", ARN).execution
-    assert mark_for("e", ARN, older.replace("/sample", "/other")).over is None
+    mark = build_metadata("e", ARN, older)
+    assert (mark.revision, mark.previous_revision) == (12, 11)
+    assert parse_metadata(describe("new menu", mark)) == mark
+    assert mark.execution == build_metadata("e", ARN).execution
+    assert build_metadata("e", ARN, older.replace("/sample", "/other")).previous_revision is None
     assert describe("y" * 200, mark).startswith("y" * 200 + " [")
 
 
 def test_a_builds_mark_is_32_hex_digits_of_its_execution() -> None:
-    assert re.fullmatch("[0-9a-f]{32}", build_mark("e1"))
-    assert build_mark("e1") == build_mark("e1") != build_mark("e2")
+    assert re.fullmatch("[0-9a-f]{32}", hash_execution_id("e1"))
+    assert hash_execution_id("e1") == hash_execution_id("e1") != hash_execution_id("e2")
 
 
 def test_a_mark_tells_that_there_is_no_way_back_and_leaves_room_for_a_description() -> None:
     new, old = ARN.replace(":12", ":123456"), ARN.replace(":12", ":123455")
-    mark = mark_for("e", new, old, irreversible=True)
+    mark = build_metadata("e", new, old, irreversible=True)
     text = describe("y" * 200, mark)
     assert text.startswith("y" * 200 + " [")
-    assert read_mark(text) == mark
+    assert parse_metadata(text) == mark
     assert mark.irreversible
-    plain = read_mark(describe("why", mark_for("e", new, old)))
+    plain = parse_metadata(describe("why", build_metadata("e", new, old)))
     assert plain is not None
     assert not plain.irreversible
     assert not plain.approve
@@ -81,9 +81,9 @@ def test_a_mark_tells_that_there_is_no_way_back_and_leaves_room_for_a_descriptio
 def test_a_mark_tells_where_a_person_must_approve(
     irreversible: bool, approve: tuple[str, ...]
 ) -> None:
-    mark = mark_for("e", ARN, irreversible=irreversible, approve=approve)
+    mark = build_metadata("e", ARN, irreversible=irreversible, approve=approve)
     assert mark.approve == approve
-    assert read_mark(describe("why", mark)) == mark
+    assert parse_metadata(describe("why", mark)) == mark
 
 
 @pytest.mark.parametrize(
@@ -91,9 +91,9 @@ def test_a_mark_tells_where_a_person_must_approve(
     ["r12 over r11 one-way approval fast zone=b", "fast approval r12 zone=b one-way over r11"],
 )
 def test_words_of_a_newer_version_are_kept_apart(words: str) -> None:
-    mark = read_mark(f"[why] [quorumshift 123456789abc {words}]")
+    mark = parse_metadata(f"[why] [quorumshift 123456789abc {words}]")
     assert mark is not None
-    assert (mark.execution, mark.revision, mark.over) == ("123456789abc", 12, 11)
+    assert (mark.execution, mark.revision, mark.previous_revision) == ("123456789abc", 12, 11)
     assert (mark.irreversible, mark.approve) == (True, (TRAFFIC.name,))
     assert mark.unread == ("fast", "zone=b")
 
@@ -103,7 +103,7 @@ def test_words_of_a_newer_version_are_kept_apart(words: str) -> None:
 
 def test_it_names_the_execution_to_follow_also_if_nobody_is_known_to_have_asked() -> None:
     reason = "the execution two deploys image v2 instead"
-    assert make_room("two", "", "image v2") == HookResult(
+    assert build_preemption_record("two", "", "image v2") == HookResult(
         "Continue", False, reason, {"execution": "two"}
     )
 

@@ -18,9 +18,9 @@ from quorumshift.domain.deployment.checks import (
     read_status,
     refused_by_own,
 )
-from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, Traffic
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, HookResult, Traffic
 
-ROLLOUT = Deployment("d-1", Progress.RUNNING, traffic=Traffic(90, 10), revision=7)
+ROLLOUT = Deployment("d-1", DeploymentStatus.RUNNING, traffic=Traffic(90, 10), revision=7)
 SO_FAR = HookResult(BETWEEN_STEPS, True, "", {"kept": 1})
 
 
@@ -86,7 +86,7 @@ def test_custom_checks_are_due_once_at_each_traffic_step_except_the_last() -> No
 
     assert [is_due(at(green), ()) for green in (0, 1, 99, 100)] == [False, True, True, False]
     assert not is_due(replace(ROLLOUT, traffic=None), ())
-    assert not is_due(replace(ROLLOUT, progress=Progress.STOPPED), ())
+    assert not is_due(replace(ROLLOUT, progress=DeploymentStatus.STOPPED), ())
     assert not is_due(replace(ROLLOUT, ignores_alarms=True), ())
     other = HookResult("BeforeAllowTraffic", False, "no")
     asked = judged(SO_FAR, {"a": Answer(True)}, 10)

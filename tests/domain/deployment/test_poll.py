@@ -12,7 +12,6 @@ import pytest
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
@@ -24,7 +23,7 @@ from quorumshift.domain.deployment.budgets import (
     MAX_FAILED_POLLS,
     no_failed_polls,
 )
-from quorumshift.domain.deployment.marks import make_room
+from quorumshift.domain.deployment.metadata import build_preemption_record
 from quorumshift.domain.deployment.poll import (
     DeploymentDecision,
     DeploymentObservation,
@@ -37,21 +36,22 @@ from quorumshift.domain.deployment.progress import (
     Alarm,
     Deployment,
     DeploymentStage,
+    DeploymentStatus,
     EndedBy,
     HookResult,
-    Progress,
     StageStatus,
     TaskFailure,
     Traffic,
 )
 from quorumshift.domain.execution_state import CaughtError, DeployState
+from quorumshift.domain.serialization import from_json, to_json
 from tests.domain.cluster_builder import cluster
 from workflows.rendered import machine
 
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=10)
 RUNNING = Deployment(
     "d-1",
-    Progress.RUNNING,
+    DeploymentStatus.RUNNING,
     (
         DeploymentStage("BeforeInstall", StageStatus.DONE),
         DeploymentStage("AllowTraffic", StageStatus.RUNNING),
@@ -88,8 +88,8 @@ def follow(*looks: DeploymentObservation) -> DeploymentObservation:
 
 
 def decision(look: DeploymentObservation) -> tuple[str, str]:
-    assert look.meaning is not None
-    return look.meaning.decision.value, look.meaning.error
+    assert look.assessment is not None
+    return look.assessment.decision.value, look.assessment.error
 
 
 def test_a_rollout_that_goes_on_is_waited_for() -> None:
@@ -97,7 +97,7 @@ def test_a_rollout_that_goes_on_is_waited_for() -> None:
 
 
 def test_a_success_counts_whatever_else_is_seen() -> None:
-    ended = replace(RUNNING, progress=Progress.SUCCEEDED)
+    ended = replace(RUNNING, progress=DeploymentStatus.SUCCEEDED)
     assert (
         assess_deployment(sick(deployment=ended, waited=9999), POLICY).decision
         is DeploymentDecision.SUCCEEDED
@@ -113,15 +113,15 @@ def test_a_rollout_is_stopped_if_green_does_not_start() -> None:
     assert decision(follow(seen(failures=(DIED,) * 2))) == ("wait", "")
     look = follow(seen(failures=(DIED,) * 3))
     assert decision(look) == ("danger", "TasksDoNotStart")
-    assert look.meaning is not None
-    assert "Essential container in task exited, exit code 1" in look.meaning.cause
+    assert look.assessment is not None
+    assert "Essential container in task exited, exit code 1" in look.assessment.cause
 
 
 def test_after_the_deadline_the_rollout_is_stopped() -> None:
     look = follow(seen(waited=3600))
     assert decision(look) == ("danger", "DeadlinePassed")
-    assert look.meaning is not None
-    assert "during AllowTraffic, with 30% of traffic on green" in look.meaning.cause
+    assert look.assessment is not None
+    assert "during AllowTraffic, with 30% of traffic on green" in look.assessment.cause
 
 
 def test_a_broken_cluster_is_danger_once_it_lasts_a_stabilisation_time() -> None:
@@ -213,15 +213,17 @@ def test_the_votes_wait_for_a_person_for_a_quarter_of_an_hour() -> None:
 
 
 def ended(by: EndedBy, **changes: Any) -> DeploymentObservation:
-    stopped = replace(RUNNING, progress=Progress.FAILED, ended_by=by, message="said (CODE)")
+    stopped = replace(RUNNING, progress=DeploymentStatus.FAILED, ended_by=by, message="said (CODE)")
     return follow(seen(deployment=stopped, **changes))
 
 
 def test_a_rollout_that_another_one_replaced_names_it() -> None:
-    look = follow(seen(deployment=replace(RUNNING, progress=Progress.STOPPED, replaced_by="d-9")))
+    look = follow(
+        seen(deployment=replace(RUNNING, progress=DeploymentStatus.STOPPED, replaced_by="d-9"))
+    )
     assert decision(look) == ("failed", "ReplacedByAnother")
-    assert look.meaning is not None
-    assert "d-9, which quorumshift did not start" in look.meaning.cause
+    assert look.assessment is not None
+    assert "d-9, which quorumshift did not start" in look.assessment.cause
 
 
 def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
@@ -229,7 +231,7 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
     asked = asking(HookResult("AfterAllowTestTraffic", True, "Fine."), "hook-1")
     rejected = answered(TRAFFIC, approved=False, who="ada", comment="too red")
     ringing = Alarm("slow", True, "2 datapoints over 1.0")
-    room = make_room("two", "ada", "image v2")
+    room = build_preemption_record("two", "ada", "image v2")
     for look, error, says in (
         (ended(EndedBy.CHECK, checks=(said_no,)), "CheckFailed", "RuntimeError: boom"),
         (ended(EndedBy.CHECK, checks=(asked,)), "NotApproved", "received no production traffic"),
@@ -245,14 +247,16 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
         (ended(EndedBy.ENGINE), "RolloutFailed", "said (CODE)"),
     ):
         assert decision(look) == ("failed", error)
-        assert look.meaning is not None
-        assert says in look.meaning.cause
-        assert look.meaning.advice
+        assert look.assessment is not None
+        assert says in look.assessment.cause
+        assert look.assessment.advice
 
 
 def test_a_failed_hook_without_evidence_is_named_by_its_stage() -> None:
     stages = (DeploymentStage("AfterInstall", StageStatus.FAILED, "no reply"),)
-    stopped = Deployment("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
+    stopped = Deployment(
+        "d-1", DeploymentStatus.FAILED, stages, ended_by=EndedBy.CHECK, message="failed"
+    )
     meaning = assess_deployment(seen(deployment=stopped), POLICY)
     assert meaning.cause == "stage AfterInstall failed: no reply; failed"
 
@@ -260,7 +264,9 @@ def test_a_failed_hook_without_evidence_is_named_by_its_stage() -> None:
 def test_a_no_after_the_end_is_not_the_reason() -> None:
     no = HookResult("AfterAllowTraffic", False, "the rollout was stopped", consequence=True)
     stages = (DeploymentStage("AfterAllowTraffic", StageStatus.FAILED, "no answer within an hour"),)
-    timed_out = Deployment("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
+    timed_out = Deployment(
+        "d-1", DeploymentStatus.FAILED, stages, ended_by=EndedBy.CHECK, message="failed"
+    )
     meaning = assess_deployment(seen(deployment=timed_out, checks=(no,)), POLICY)
     assert (meaning.error, meaning.cause) == (
         "RolloutFailed",
@@ -314,7 +320,7 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
 )
 def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) -> None:
     meaning = assess_deployment(
-        seen(deployment=Deployment("d-1", Progress.FAILED, ended_by=by)), POLICY
+        seen(deployment=Deployment("d-1", DeploymentStatus.FAILED, ended_by=by)), POLICY
     )
     assert meaning.cause == "the deployment failed: AWS reported no reason"
     assert meaning.advice.startswith(advice)
@@ -340,7 +346,7 @@ def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
     install: StageStatus, passed: bool, where: str
 ) -> None:
     stages = (DeploymentStage("Install", install),)
-    stopped = Deployment("d-1", Progress.STOPPED, stages, ended_by=EndedBy.REQUEST)
+    stopped = Deployment("d-1", DeploymentStatus.STOPPED, stages, ended_by=EndedBy.REQUEST)
     look = seen(deployment=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
     assert assess_deployment(look, POLICY).cause == f"the deployment was stopped manually ({where})"
 
@@ -360,7 +366,7 @@ def look(seen: ClusterObservation | None, green: float | None = None) -> Deploym
         at=1700000000.25,
         waited=30,
         deadline=3600,
-        deployment=Deployment("d-1", Progress.RUNNING, traffic=traffic),
+        deployment=Deployment("d-1", DeploymentStatus.RUNNING, traffic=traffic),
         cluster=seen,
         verdict=None if seen is None else assess(seen, Policy()),
     )

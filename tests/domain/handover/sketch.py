@@ -13,7 +13,12 @@ import json
 from dataclasses import fields, replace
 from typing import Any
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership, Node
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    MemberListSource,
+    Node,
+)
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.steps import StepKind
 from tests.domain.strategies import ETCD, LAST, LATER, NOW, TERM, fleet
@@ -93,7 +98,7 @@ class Sketch:
             seen,
             at=NOW + float(self.words.get("at", 0)),
             nodes=nodes[::-1] if "reversed" in self.words else nodes,
-            membership=Membership(self.words.get("membership", seen.membership)),
+            membership=MemberListSource(self.words.get("membership", seen.membership)),
         )
 
     def _changed(self, node: Node) -> Node:

@@ -8,17 +8,17 @@ from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.between_deployments import decide_without_deployment, trouble_text
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.planner import plan
@@ -39,9 +39,9 @@ def view(ids: dict[str, str], *members: tuple[str, str]) -> ClusterObservation:
     ids and addresses."""
     tasks = [Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in "abc"]
     listed = tuple(RaftMember(one, at, RaftRole.VOTER) for one, at in members)
-    told = {at: Report(one, 5, "1", 100, 100) for at, one in ids.items()}
+    told = {at: MemberStatus(one, 5, "1", 100, 100) for at, one in ids.items()}
     return combine(
-        at=1e6, tasks=tasks, desired=3, view=RaftView(listed, Membership.CONFIRMED, told)
+        at=1e6, tasks=tasks, desired=3, view=RaftView(listed, MemberListSource.CONFIRMED, told)
     )
 
 
@@ -184,7 +184,7 @@ def test_an_unworkable_cluster_is_a_problem_with_advice() -> None:
 def test_a_lost_quorum_is_told_early_only_if_it_cannot_come_back() -> None:
     lost = (fleet(3, 0, gone="b2 b3"), fleet(3, 0, silent="b2 b3"))
     told = [
-        rest(replace(seen, membership=Membership.LOCAL), POLICY.stabilisation_seconds)
+        rest(replace(seen, membership=MemberListSource.LOCAL), POLICY.stabilisation_seconds)
         for seen in lost
     ]
     assert [one and one[0] for one in told] == [PlanDecision.BLOCKED, PlanDecision.WAIT]

@@ -10,10 +10,10 @@ import pytest
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     Node,
     RaftRole,
-    Report,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -26,7 +26,7 @@ from tests.domain.strategies import ETCD
 def voter(name: str, leader: str, state: str) -> Node:
     """``state``: ``runs``, ``stops`` (and answers) or ``gone``."""
     runs = state == "runs"
-    report = Report(name, term=2, leader=leader, last_index=9, applied_index=9)
+    report = MemberStatus(name, term=2, leader=leader, last_index=9, applied_index=9)
     return Node(
         address=name,
         colour=Colour.BLUE if runs else Colour.NONE,
@@ -43,7 +43,7 @@ def voter(name: str, leader: str, state: str) -> Node:
 def cluster(leader: str, **states: str) -> ClusterObservation:
     """One voter a keyword; the service wants three tasks."""
     nodes = tuple(voter(name, leader, state) for name, state in states.items())
-    return ClusterObservation(0.0, nodes, 3, Membership.CONFIRMED)
+    return ClusterObservation(0.0, nodes, 3, MemberListSource.CONFIRMED)
 
 
 def planned(seen: ClusterObservation) -> Plan:

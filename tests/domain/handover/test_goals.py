@@ -9,10 +9,10 @@ from hypothesis import given, settings
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for, last_resort_policy
 from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import (
@@ -109,7 +109,7 @@ class TestFallbackGoal:
         assert self.turned(observation) == BLUES
 
     def test_while_too_little_is_known_the_goal_stays(self) -> None:
-        observation = replace(fleet(3, 3), membership=Membership.LOCAL)
+        observation = replace(fleet(3, 3), membership=MemberListSource.LOCAL)
         assert self.turned(observation) == GREENS
         assert self.turned(fleet(3, 3, leader="")) == GREENS
 

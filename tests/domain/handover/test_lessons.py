@@ -17,7 +17,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for, last_resort_goal
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.locks import lock_all_step, quorum_lock_step

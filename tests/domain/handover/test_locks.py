@@ -6,14 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership, RaftRole
+from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, pace
 from quorumshift.domain.handover.locks import (
     RENEWALS_PER_LOCK,
     SHORTEST_MINUTES,
+    has_external_protection,
     is_locked,
-    is_pinned,
     lock_all_step,
     quorum_lock_step,
     renewal_step,
@@ -77,7 +77,9 @@ def test_no_lock_is_given_back_while_it_is_unknown_who_votes() -> None:
     known = fleet(3, 3, voters="g1 g2 g3", locked="g1 g2 g3")
     silent = [replace(n, role=RaftRole.NON_MEMBER, report=None) for n in known.nodes]
     assert (
-        quorum_lock_step(replace(known, nodes=tuple(silent), membership=Membership.UNKNOWN), POLICY)
+        quorum_lock_step(
+            replace(known, nodes=tuple(silent), membership=MemberListSource.UNKNOWN), POLICY
+        )
         is None
     )
 
@@ -239,9 +241,9 @@ def test_a_task_that_was_told_to_stop_needs_no_lock() -> None:
 
 def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs_shows_it() -> None:
     node = replace(fleet(1, 0, locked="b1").nodes[0], foreign_until=NOW + 1)
-    assert is_pinned(node, NOW)
-    assert not is_pinned(node, NOW + 1)
-    assert not is_pinned(replace(node, locked_until=None), NOW)
+    assert has_external_protection(node, NOW)
+    assert not has_external_protection(node, NOW + 1)
+    assert not has_external_protection(replace(node, locked_until=None), NOW)
 
 
 def test_without_a_deployment_an_open_vote_is_left_to_the_periodic_reconciler() -> None:

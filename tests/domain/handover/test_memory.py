@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.locks import RENEW_BELOW
 from quorumshift.domain.handover.memory import (
     Learner,
@@ -27,7 +27,7 @@ from tests.domain.strategies import ETCD, NOW, fleet
 
 POLICY = Policy(lock_minutes=100, stabilisation_seconds=10, settle_deadline_seconds=60)
 WELL = fleet(3, 1)
-UNKNOWN = replace(WELL, membership=Membership.UNKNOWN)
+UNKNOWN = replace(WELL, membership=MemberListSource.UNKNOWN)
 
 
 def facts(seen):
@@ -110,7 +110,7 @@ def test_a_lock_is_done_when_all_existing_tasks_have_a_fresh_one() -> None:
 
 
 def test_locks_are_seen_even_if_the_members_are_unknown() -> None:
-    unknown = replace(fleet(3, 0, locked="b1"), membership=Membership.UNKNOWN)
+    unknown = replace(fleet(3, 0, locked="b1"), membership=MemberListSource.UNKNOWN)
     assert is_done(step(StepKind.LOCK, "b1", "task/b1"), facts(unknown)) is True
     assert is_done(step(StepKind.RELEASE, "b1", "task/b1"), facts(unknown)) is False
 
@@ -168,7 +168,7 @@ def test_refusals_end_when_the_voters_change() -> None:
     assert remembered(fleet(3, 1, locked="b1", leader="b2"), last).refusals == (refused(),)
     assert remembered(fleet(3, 1, voters="b1 b2"), last).refusals == ()
     assert remembered(UNKNOWN, last).refusals == (refused(),)
-    fewer = replace(fleet(3, 1, voters="b1 b2"), membership=Membership.UNKNOWN)
+    fewer = replace(fleet(3, 1, voters="b1 b2"), membership=MemberListSource.UNKNOWN)
     assert remembered(fewer, last).refusals == (refused(),)
 
 

@@ -22,10 +22,10 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for, last_removal_impossible
 from quorumshift.domain.handover.path import (
-    Situation,
+    PlannerInput,
     find_path,
     healthy_others,
     is_forward,
@@ -233,7 +233,7 @@ def compare(
     reading = health_of(observation, policy)
     if reading.leader is None:
         return
-    situation = Situation(
+    situation = PlannerInput(
         derive_facts(observation, dialect, policy),
         goal,
         dialect,
@@ -330,9 +330,9 @@ def test_the_nodes_of_a_row_are_sorted() -> None:
 # What the search is told about the nodes.
 
 
-def situation(goal: str, leader: str = "b1") -> Situation:
+def situation(goal: str, leader: str = "b1") -> PlannerInput:
     seen = fleet(3, 3, leader=leader)
-    return Situation(
+    return PlannerInput(
         derive_facts(seen, ETCD, Policy()), Goal(frozenset(goal.split())), ETCD, Policy()
     )
 

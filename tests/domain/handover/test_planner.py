@@ -13,13 +13,12 @@ from hypothesis import given, settings
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     NodeCapabilities,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for, last_removal_impossible, last_resort_policy
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.planner import fallback_goal, plan
@@ -31,6 +30,7 @@ from quorumshift.domain.handover.steps import (
     PlanDecision,
     StepKind,
 )
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.report.forecast import caught_up
 from tests.domain import cases
 from tests.domain.handover import test_lessons as lessons
@@ -98,8 +98,8 @@ def test_every_plan_is_sound(
         assert found.reason
         assert (found.step is not None) is (found.decision is PlanDecision.STEP)
         assert bool(found.advice) is (found.decision is PlanDecision.BLOCKED)
-        inferred = observation.membership is Membership.INFERRED and policy.allow_inferred
-        uncertain = not inferred and observation.membership is not Membership.CONFIRMED
+        inferred = observation.membership is MemberListSource.INFERRED and policy.allow_inferred
+        uncertain = not inferred and observation.membership is not MemberListSource.CONFIRMED
         if found.step and found.step.kind not in (StepKind.LOCK, StepKind.RELEASE):
             assert not uncertain
             assert not found.baking

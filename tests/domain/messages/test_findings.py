@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import HANDOVER, answered, asking_for_handover
-from quorumshift.report import reading as read
+from quorumshift.domain.serialization import to_json
+from quorumshift.report import execution_data as read
 from quorumshift.report.findings import Finding, findings
 from quorumshift.report.view import View
 
@@ -386,7 +386,11 @@ def test_alarms_count_unless_it_was_said_that_they_do_not(said: Any) -> None:
 def test_small_readers() -> None:
     assert read.texts({"reasons": ["a", 7]}, "reasons") == ["a", "7"]
     assert read.texts({"reasons": "a"}, "reasons") == []
-    assert (read.short("arn:x/c/7"), read.short(None), read.short("7")) == ("7", "", "7")
+    assert (read.arn_suffix("arn:x/c/7"), read.arn_suffix(None), read.arn_suffix("7")) == (
+        "7",
+        "",
+        "7",
+    )
     assert read.build_line({"build": {"status": "failed"}}) == ""
 
 

@@ -9,19 +9,19 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import key_of, to_json
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
     DeploymentObservation,
     interpret,
 )
-from quorumshift.domain.deployment.progress import Deployment, EndedBy, HookResult, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, EndedBy, HookResult
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.outcome import (
     Messages,
     may_still_be_created,
 )
+from quorumshift.domain.serialization import key_of, to_json
 
 SAYS = Messages("sample")
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:"
@@ -52,7 +52,9 @@ def may_still_come(data: dict[str, Any]) -> bool:
 
 
 def observed(checks: tuple[HookResult, ...]) -> dict[str, Any]:
-    rollout = Deployment("d-1", Progress.FAILED, ended_by=EndedBy.CHECK, message="hook failed")
+    rollout = Deployment(
+        "d-1", DeploymentStatus.FAILED, ended_by=EndedBy.CHECK, message="hook failed"
+    )
     fresh = DeploymentObservation(1.0, 15, 3600, rollout, checks=checks)
     return dict(to_json(interpret(fresh, None, Policy())))
 
@@ -67,7 +69,7 @@ def test_a_success_has_neither_error_nor_cause() -> None:
 
 
 def test_a_replaced_deployment_is_not_called_rolled_back() -> None:
-    rollout = Deployment("d-1", Progress.STOPPED, replaced_by="d-9")
+    rollout = Deployment("d-1", DeploymentStatus.STOPPED, replaced_by="d-9")
     fresh = DeploymentObservation(1.0, 15, 3600, rollout)
     seen = state(observation=dict(to_json(interpret(fresh, None, Policy()))))
     outcome = SAYS.rolled_back(seen, Policy(), "d-9")
@@ -227,15 +229,15 @@ def test_the_way_past_a_snapshot_is_named_only_where_it_can_be_meant(
 
 @pytest.mark.parametrize("replaced_by", [None, "d-9"])
 def test_advice_waits_for_the_end_of_the_rollback(replaced_by: str | None) -> None:
-    rollout = Deployment("d-1", Progress.STOPPED, replaced_by=replaced_by)
+    rollout = Deployment("d-1", DeploymentStatus.STOPPED, replaced_by=replaced_by)
     seen = state(observation=to_json(DeploymentObservation(1.0, 15, 3600, rollout)))
     assert "Next:" not in SAYS.rolling_back(seen, Policy()).message
     assert "Next:" in SAYS.rolled_back(seen, Policy()).message
 
 
 def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
-    late = DeploymentObservation(1.0, 3600, 3600, Deployment("d-1", Progress.RUNNING))
-    rang = replace(late, meaning=DeploymentAssessment(DeploymentDecision.DANGER, "AlarmRang"))
+    late = DeploymentObservation(1.0, 3600, 3600, Deployment("d-1", DeploymentStatus.RUNNING))
+    rang = replace(late, assessment=DeploymentAssessment(DeploymentDecision.DANGER, "AlarmRang"))
     for seen, error in ((late, "DeadlinePassed"), (rang, "AlarmRang")):
         assert SAYS.rolled_back(state(observation=to_json(seen)), Policy()).error == error
 

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event
-from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
@@ -19,6 +18,7 @@ from quorumshift.domain.deployment.approval import (
 )
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.deployment.strategy import stages_at
+from quorumshift.domain.serialization import to_json
 from quorumshift.report.timeline import POINTS, Timeline, has_reached
 from tests.report.recorded import NAMES, recording
 

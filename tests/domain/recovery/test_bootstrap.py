@@ -7,7 +7,7 @@ import pytest
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     RaftRole,
 )
@@ -20,10 +20,10 @@ from quorumshift.domain.recovery.bootstrap import (
     name_nodes,
     plan_bootstrap,
 )
-from quorumshift.domain.recovery.lone_restart import RecoveryDecision, plan_recovery
+from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, plan_recovery
 
 NODES = tuple(Node(name, Colour.BLUE, RaftRole.NON_MEMBER, task=name) for name in "abc")
-SEEN = ClusterObservation(0, NODES, 3, Membership.UNKNOWN)
+SEEN = ClusterObservation(0, NODES, 3, MemberListSource.UNKNOWN)
 FRESH = {name: TaskStatus(f"id-{name}", data=False, fresh=True) for name in "abc"}
 WAITING = BootstrapRecord(1, BootstrapState.WAITING, 0)
 NAMED = name_nodes(2, SEEN, FRESH)

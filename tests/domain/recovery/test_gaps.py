@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership
+from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.domain.recovery.gaps import Gap, find_gaps, needs_hooks
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
+from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, needs_hooks
 from quorumshift.domain.recovery.periodic import (
     PeriodicAction,
     PeriodicObservation,
@@ -23,8 +23,8 @@ from tests.domain.strategies import NOW, fleet
 
 POLICY = Policy()
 WHOLE = POLICY.lock_minutes * 60
-FOREIGN = Deployment("d-9", Progress.RUNNING)
-STOPPED = Deployment("d-9", Progress.STOPPED)
+FOREIGN = Deployment("d-9", DeploymentStatus.RUNNING)
+STOPPED = Deployment("d-9", DeploymentStatus.STOPPED)
 
 
 def held(seen: ClusterObservation, theirs: str = "", **left: float) -> ClusterObservation:
@@ -41,7 +41,7 @@ def held(seen: ClusterObservation, theirs: str = "", **left: float) -> ClusterOb
 
 
 def nobody_answers(unready: str = "") -> ClusterObservation:
-    return replace(fleet(3, 0, voters="", unready=unready), membership=Membership.UNKNOWN)
+    return replace(fleet(3, 0, voters="", unready=unready), membership=MemberListSource.UNKNOWN)
 
 
 def crowded(green: int = 0, desired: int = 3) -> ClusterObservation:
@@ -82,8 +82,8 @@ def test_locks_that_are_not_wanted_are_not_missed(case: str) -> None:
 
 
 def test_a_gap_says_what_to_do_and_by_when() -> None:
-    assert Gap("x", "It broke", "mend it").sentence == "It broke. Act now: mend it."
-    assert Gap("x", "It broke", "mend it", 90_000).sentence == (
+    assert ProtectionGap("x", "It broke", "mend it").sentence == "It broke. Act now: mend it."
+    assert ProtectionGap("x", "It broke", "mend it", 90_000).sentence == (
         "It broke. Act before the first lock expires at 1970-01-02 01:00 UTC: mend it."
     )
 
@@ -111,9 +111,9 @@ def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible
     assert decide(replace(facts, unguarded=""), POLICY) == ()
     for left in (
         replace(facts, cluster=fleet(3, 3, voters="b1 b2 b3 g1")),
-        replace(facts, cluster=replace(facts.cluster, membership=Membership.LOCAL)),
+        replace(facts, cluster=replace(facts.cluster, membership=MemberListSource.LOCAL)),
         replace(facts, foreign=replace(FOREIGN, unstoppable=True)),
-        replace(facts, moving=True),
+        replace(facts, handover_running=True),
     ):
         assert decide(left, POLICY) == ()
         assert "no-hooks-d-9" in [gap.code for gap in gaps_of(left, POLICY)]
@@ -131,7 +131,7 @@ def test_votes_go_back_when_a_foreign_deployment_is_rolled_back() -> None:
     assert decide(given_up, POLICY) == ()
     for stuck in (
         given_up,
-        PeriodicObservation(seen, STOPPED, undoing=True, reverse_handovers=ATTEMPTS),
+        PeriodicObservation(seen, STOPPED, rollback_running=True, reverse_handovers=ATTEMPTS),
     ):
         assert [gap.code for gap in gaps_of(stuck, POLICY)] == ["stranded-d-9"]
-        assert gaps_of(replace(stuck, moving=True), POLICY) == ()
+        assert gaps_of(replace(stuck, handover_running=True), POLICY) == ()

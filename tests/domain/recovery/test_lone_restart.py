@@ -7,8 +7,13 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership, Report
-from quorumshift.domain.recovery.lone_restart import (
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    MemberListSource,
+    MemberStatus,
+)
+from quorumshift.domain.recovery.quorum_recovery import (
     RecoveryDecision,
     RecoveryPlan,
     SavedSnapshot,
@@ -105,7 +110,7 @@ def test_a_learner_of_the_lost_cluster_does_not_hold_the_way_back_up(
     named: str, b1_follows: str | None, decision: RecoveryDecision
 ) -> None:
     """It has data, and never forgets a leader by itself."""
-    report = Report("id-g1", 7, named, 990, 990)
+    report = MemberStatus("id-g1", 7, named, 990, 990)
     learner = replace(fleet(1, 1, learners="g1").nodes[1], report=report)
     b1, *others = LOST.nodes
     assert b1.report is not None
@@ -135,7 +140,7 @@ def test_a_service_that_does_not_offer_it_is_told_what_a_person_can_do() -> None
 
 @pytest.mark.parametrize(
     "seen",
-    [without_quorum(3, gone="b1 b2 b3"), replace(fleet(0, 0), membership=Membership.UNKNOWN)],
+    [without_quorum(3, gone="b1 b2 b3"), replace(fleet(0, 0), membership=MemberListSource.UNKNOWN)],
     ids=["listed", "unknown"],
 )
 def test_only_a_snapshot_helps_if_nobody_is_left(seen: ClusterObservation) -> None:
@@ -195,7 +200,9 @@ def test_a_snapshot_is_not_used_before_every_task_has_answered() -> None:
 
 def test_data_that_are_left_are_better_than_a_snapshot() -> None:
     """Also if nobody could be asked who votes: the reason for that is what must be mended."""
-    unread = replace(fleet(2, 0), nodes=(), membership=Membership.UNKNOWN, unknown=("No secret.",))
+    unread = replace(
+        fleet(2, 0), nodes=(), membership=MemberListSource.UNKNOWN, unknown=("No secret.",)
+    )
     seen = with_new_tasks(unread, "b4", "b5")
     for found in (restore(b5=True), restore(seen, b4=True, b5=True), restore(b5=True, newest=None)):
         assert (found.decision, found.way) == (RecoveryDecision.BY_HAND, "")
@@ -242,7 +249,7 @@ def test_a_snapshot_goes_to_a_task_that_is_ready() -> None:
 
 def with_learner(seen: ClusterObservation, follows: str | None) -> ClusterObservation:
     """Its log is as long as the longest of the voters."""
-    report = Report("id-g1", 7, follows, 1003, 1003)
+    report = MemberStatus("id-g1", 7, follows, 1003, 1003)
     learner = replace(fleet(1, 1, learners="g1").nodes[1], report=report)
     return replace(seen, nodes=(*seen.nodes, learner))
 

@@ -9,7 +9,7 @@ import pytest
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     RaftRole,
     Replacement,
@@ -20,7 +20,7 @@ from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStage,
-    Progress,
+    DeploymentStatus,
     StageStatus,
 )
 from quorumshift.domain.recovery.periodic import (
@@ -39,9 +39,9 @@ from tests.domain.strategies import LATER, fleet
 POLICY = Policy()
 LOCKED = POLICY.lock_minutes * 60
 ASKED = (DeploymentStage(HANDOVER_STAGE, StageStatus.RUNNING),)
-RUNNING = Deployment("d-1", Progress.RUNNING, ASKED)
-STOPPED = Deployment("d-1", Progress.STOPPED)
-SUCCEEDED = Deployment("d-1", Progress.SUCCEEDED)
+RUNNING = Deployment("d-1", DeploymentStatus.RUNNING, ASKED)
+STOPPED = Deployment("d-1", DeploymentStatus.STOPPED)
+SUCCEEDED = Deployment("d-1", DeploymentStatus.SUCCEEDED)
 
 
 def cluster(
@@ -59,7 +59,7 @@ def cluster(
         )
         for number, address in enumerate(("b1", "b2", "b3", *green))
     )
-    told = Membership.CONFIRMED if known else Membership.UNKNOWN
+    told = MemberListSource.CONFIRMED if known else MemberListSource.UNKNOWN
     return ClusterObservation(at=1000, nodes=nodes, desired=3, membership=told)
 
 
@@ -79,7 +79,7 @@ def test_while_an_execution_runs_the_keeper_only_renews_locks(
     seen = PeriodicObservation(cluster(*green), ours, suspended_for="d-1")
     for live in (
         replace(seen, followed=True),
-        replace(seen, followed=False, moving=True),
+        replace(seen, followed=False, handover_running=True),
         replace(seen, followed=False, other="d-2"),
     ):
         assert actions(live) == set()
@@ -96,7 +96,7 @@ def test_a_deployment_that_nobody_follows_is_stopped_and_its_votes_return_to_blu
         PeriodicAction.STOP,
         PeriodicAction.REVERSE_HANDOVER,
     }
-    undone = replace(seen, ours=STOPPED, undoing=True)
+    undone = replace(seen, own_deployment=STOPPED, rollback_running=True)
     assert actions(undone) == {PeriodicAction.LOCK_QUORUM, PeriodicAction.REVERSE_HANDOVER}
     assert actions(replace(undone, cluster=cluster())) == {PeriodicAction.LOCK_QUORUM}
     assert actions(replace(undone, reverse_handovers=ATTEMPTS)) == {PeriodicAction.LOCK_QUORUM}
@@ -117,7 +117,7 @@ def test_a_replacement_is_ended_once_the_node_has_left_and_no_deployment_runs() 
     finish = PeriodicAction.FINISH_REPLACEMENT
     assert finish in actions(seen), "its task has ended"
     assert PeriodicAction.CLEAN_UP not in actions(seen), "this restores the scaling too"
-    assert finish not in actions(replace(seen, moving=True))
+    assert finish not in actions(replace(seen, handover_running=True))
     assert finish not in actions(replace(seen, other="d-1"))
     nodes = tuple(replace(node, task=f"arn/{node.address}") for node in here.nodes)
     votes = replace(seen, cluster=replace(here, nodes=nodes))
@@ -134,8 +134,10 @@ def test_a_deployment_that_has_succeeded_is_never_undone() -> None:
 def test_the_keeper_answers_for_a_dead_handover() -> None:
     seen = PeriodicObservation(cluster(), RUNNING, unanswered_hook="hook-1")
     assert actions(seen) == {PeriodicAction.ANSWER}
-    assert actions(replace(seen, moving=True)) == set()
-    assert actions(replace(seen, ours=Deployment("d-1", Progress.RUNNING))) == set()
+    assert actions(replace(seen, handover_running=True)) == set()
+    assert (
+        actions(replace(seen, own_deployment=Deployment("d-1", DeploymentStatus.RUNNING))) == set()
+    )
 
 
 def test_without_reconcile_votes_still_leave_running_tasks_of_a_failed_deployment() -> None:
@@ -181,9 +183,9 @@ def test_locks_that_nothing_needs_are_given_back(ours: Deployment | None) -> Non
     assert let_go(replace(seen, cluster=cluster(left=OLD + 1))) == set(), "somebody has just begun"
     for owned in (
         replace(seen, followed=True),
-        replace(seen, moving=True),
+        replace(seen, handover_running=True),
         replace(seen, other="d-2"),
-        replace(seen, undoing=True),
+        replace(seen, rollback_running=True),
         replace(seen, cluster=cluster("g1", left=OLD)),
         replace(seen, cluster=cluster(left=OLD, known=False)),
     ):
@@ -210,7 +212,7 @@ def test_a_lock_on_a_task_that_does_not_vote_is_given_back_unless_votes_are_move
     """CodeDeploy could not end the task, because its lock was never removed."""
     seen = PeriodicObservation(outside(cluster(), "g1", "g2"), ours, followed=followed)
     assert let_go(seen) == {"g1", "g2"}
-    assert let_go(replace(seen, moving=True)) == set()
+    assert let_go(replace(seen, handover_running=True)) == set()
     assert let_go(replace(seen, cluster=outside(cluster(), "g1", left=OLD + 1))) == set()
     assert let_go(replace(seen, cluster=outside(cluster(known=False), "g1"))) == set()
 
@@ -228,8 +230,12 @@ def test_a_lost_quorum_is_told_even_if_every_event_was_missed() -> None:
     for policy in (POLICY, ALONE):
         facts = PeriodicObservation(seen, SUCCEEDED, followed=False)
         assert PeriodicAction.RECONCILE in actions(facts, policy)
-        assert PeriodicAction.RECONCILE not in actions(replace(facts, moving=True), policy)
-        assert PeriodicAction.RECONCILE not in actions(replace(facts, ours=RUNNING), policy)
+        assert PeriodicAction.RECONCILE not in actions(
+            replace(facts, handover_running=True), policy
+        )
+        assert PeriodicAction.RECONCILE not in actions(
+            replace(facts, own_deployment=RUNNING), policy
+        )
 
 
 def test_a_deployment_that_cannot_be_undone_any_more_goes_on_though_nobody_follows_it() -> None:
@@ -237,7 +243,7 @@ def test_a_deployment_that_cannot_be_undone_any_more_goes_on_though_nobody_follo
     final = replace(RUNNING, stages=done, irreversible=True)
     seen = PeriodicObservation(cluster("g1"), final, followed=False, suspended_for="d-1")
     assert actions(seen) == {PeriodicAction.LOCK_QUORUM}
-    undone = replace(seen, ours=replace(final, irreversible=False))
+    undone = replace(seen, own_deployment=replace(final, irreversible=False))
     assert actions(undone) == {
         PeriodicAction.LOCK_QUORUM,
         PeriodicAction.STOP,
@@ -246,7 +252,7 @@ def test_a_deployment_that_cannot_be_undone_any_more_goes_on_though_nobody_follo
 
 
 def test_between_deployments_nothing_is_given_up_while_nobody_knows_who_votes() -> None:
-    unknown = replace(fleet(3, 0, locked="b1"), membership=Membership.LOCAL)
+    unknown = replace(fleet(3, 0, locked="b1"), membership=MemberListSource.LOCAL)
     ending = replace(unknown, at=LATER - 60)
     seen = PeriodicObservation(ending, STOPPED, followed=False, suspended_for="d-1")
     assert actions(seen, ALONE) == {PeriodicAction.RENEW}
@@ -264,7 +270,7 @@ def test_the_lock_that_ends_first_decides_unless_it_has_ended(left: float, renew
 def test_without_a_member_list_every_lock_of_ours_is_renewed() -> None:
     unlisted = outside(replace(cluster(), nodes=()), "b1", "b2", "b3", left=60)
     assert not needs_renewal(unlisted, POLICY)
-    unknown = replace(unlisted, membership=Membership.UNKNOWN)
+    unknown = replace(unlisted, membership=MemberListSource.UNKNOWN)
     assert needs_renewal(unknown, POLICY)
     theirs = tuple(replace(one, foreign_until=one.locked_until) for one in unknown.nodes)
     assert not needs_renewal(replace(unknown, nodes=theirs), POLICY)

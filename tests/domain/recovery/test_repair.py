@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.recovery.repair import recommend_repair
 from quorumshift.registry import server_kind
 from tests.domain.handover.sketch import fleet
 
 
-def advise(*, reconcile=True, membership=Membership.CONFIRMED, **third_node):
+def advise(*, reconcile=True, membership=MemberListSource.CONFIRMED, **third_node):
     seen = fleet(3, 0, locked="b1 b2 b3")
     *others, third = seen.nodes
     nodes = (*others, replace(third, report=None, **third_node))
@@ -27,7 +27,7 @@ def test_replace_is_recommended_for_a_hung_voter():
     "change",
     [
         {"reconcile": False},
-        {"membership": Membership.LOCAL},
+        {"membership": MemberListSource.LOCAL},
         {"task": None},
         {"other_cluster": "is in another cluster"},
     ],

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
 from quorumshift.domain.recovery.retention import DAY_SECONDS, expired
 
 

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStage,
-    Progress,
+    DeploymentStatus,
     StageStatus,
 )
 from quorumshift.domain.recovery.rollback import (
@@ -33,8 +33,8 @@ from quorumshift.domain.recovery.rollback import (
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
 
-STOPPED = Deployment("d-1", Progress.STOPPED, undone_by="d-2")
-UNDONE = Deployment("d-2", Progress.SUCCEEDED, undoes="d-1")
+STOPPED = Deployment("d-1", DeploymentStatus.STOPPED, undone_by="d-2")
+UNDONE = Deployment("d-2", DeploymentStatus.SUCCEEDED, undoes="d-1")
 GREEN = ("g1", "g2", "g3")
 
 
@@ -58,13 +58,17 @@ ALONE = replace(STOPPED, undone_by=None)
     ("changes", "decision", "says"),
     [
         ({}, "done", "d-2 succeeded"),
-        ({"undo": replace(UNDONE, progress=Progress.RUNNING)}, "wait", "in progress"),
+        ({"undo": replace(UNDONE, progress=DeploymentStatus.RUNNING)}, "wait", "in progress"),
         (
-            {"undo": replace(UNDONE, progress=Progress.FAILED)},
+            {"undo": replace(UNDONE, progress=DeploymentStatus.FAILED)},
             "failed",
             "d-2 ended with status failed",
         ),
-        ({"deployment": replace(STOPPED, progress=Progress.RUNNING)}, "wait", "being stopped"),
+        (
+            {"deployment": replace(STOPPED, progress=DeploymentStatus.RUNNING)},
+            "wait",
+            "being stopped",
+        ),
         ({"deployment": ALONE, "undo": None}, "done", "nothing to roll back"),
         (
             {"deployment": ALONE, "undo": None, "waited": 10},
@@ -93,15 +97,23 @@ ALONE = replace(STOPPED, undone_by=None)
             "3 green tasks are still running",
         ),
         (
-            {"deployment": Deployment("d-1", Progress.RUNNING, unstoppable=True)},
+            {"deployment": Deployment("d-1", DeploymentStatus.RUNNING, unstoppable=True)},
             "wait",
             "blue tasks are terminating",
         ),
         ({"reverse_handovers": ReverseHandovers(running=True)}, "wait", "handed back"),
-        ({"cluster": cluster(membership=Membership.LOCAL)}, "wait", "not confirmed by a quorum"),
-        ({"cluster": cluster(membership=Membership.UNKNOWN)}, "wait", "not confirmed by a quorum"),
         (
-            {"cluster": cluster(membership=Membership.UNKNOWN), "waited": 3600},
+            {"cluster": cluster(membership=MemberListSource.LOCAL)},
+            "wait",
+            "not confirmed by a quorum",
+        ),
+        (
+            {"cluster": cluster(membership=MemberListSource.UNKNOWN)},
+            "wait",
+            "not confirmed by a quorum",
+        ),
+        (
+            {"cluster": cluster(membership=MemberListSource.UNKNOWN), "waited": 3600},
             "failed",
             "after 60 minutes: the member list is not confirmed by a quorum",
         ),
@@ -117,7 +129,7 @@ def test_a_look_at_a_rollback(changes: dict[str, Any], decision: str, says: str)
 def test_a_deployment_that_has_succeeded_is_not_rolled_back(waited: int) -> None:
     """Blue is gone, so no vote belongs to it."""
     gone = cluster(blue=(), green=GREEN, voters=GREEN)
-    deployment = replace(STOPPED, progress=Progress.SUCCEEDED, undone_by=None)
+    deployment = replace(STOPPED, progress=DeploymentStatus.SUCCEEDED, undone_by=None)
     meaning = assess_rollback(seen(deployment=deployment, undo=None, cluster=gone, waited=waited))
     assert meaning.decision is RollbackDecision.SUCCEEDED
 
@@ -206,7 +218,7 @@ DEATHS = {
 }
 
 
-def deployment(progress: Progress, stage: StageStatus) -> Deployment:
+def deployment(progress: DeploymentStatus, stage: StageStatus) -> Deployment:
     return Deployment("d-1", progress, stages=(DeploymentStage(HANDOVER_STAGE, stage),))
 
 
@@ -215,7 +227,7 @@ def deployment(progress: Progress, stage: StageStatus) -> Deployment:
 def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
     death: str, stage: StageStatus
 ) -> None:
-    found = recovery_of(DEATHS[death], deployment(Progress.RUNNING, stage), LONGEST)
+    found = recovery_of(DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST)
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.ANSWER)
 
 
@@ -223,17 +235,18 @@ def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
 @pytest.mark.parametrize("death", DEATHS)
 def test_an_answered_call_is_not_answered_again(death: str, stage: StageStatus) -> None:
     assert (
-        recovery_of(DEATHS[death], deployment(Progress.RUNNING, stage), LONGEST) is Recovery.NOTHING
+        recovery_of(DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST)
+        is Recovery.NOTHING
     )
     assert (
-        recovery_of(DEATHS[death], deployment(Progress.SUCCEEDED, stage), LONGEST)
+        recovery_of(DEATHS[death], deployment(DeploymentStatus.SUCCEEDED, stage), LONGEST)
         is Recovery.NOTHING
     )
 
 
-@pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED])
+@pytest.mark.parametrize("progress", [DeploymentStatus.STOPPED, DeploymentStatus.FAILED])
 def test_while_the_deployment_is_rolled_back_the_votes_still_have_to_return_to_blue(
-    progress: Progress,
+    progress: DeploymentStatus,
 ) -> None:
     for stage in (StageStatus.RUNNING, StageStatus.FAILED):
         assert recovery_of(ABORTED, deployment(progress, stage), LONGEST) is Recovery.RESUME

@@ -9,7 +9,7 @@ import pytest
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     RaftRole,
 )
@@ -43,7 +43,9 @@ def find_fix(routing, voters):
         )
         for name, colour in (("old", Colour.BLUE), ("new", Colour.GREEN))
     )
-    problem = find_misrouting([routing], ClusterObservation(0, nodes, 1, Membership.CONFIRMED), {})
+    problem = find_misrouting(
+        [routing], ClusterObservation(0, nodes, 1, MemberListSource.CONFIRMED), {}
+    )
     return problem and problem.fix
 
 

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from quorumshift import registry
-from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.strategy import parse_strategy
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import (
@@ -17,6 +16,7 @@ from quorumshift.domain.request.request import (
     parse_image,
     parse_request,
 )
+from quorumshift.domain.serialization import from_json, to_json
 
 DEFAULT = "CodeDeployDefault.ECSLinear10PercentEvery1Minutes"
 DIGEST = "sha256:" + "0123456789abcdef" * 4

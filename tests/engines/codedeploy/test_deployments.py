@@ -10,12 +10,12 @@ import botocore.session
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.domain.deployment.marks import describe, mark_for
+from quorumshift.domain.deployment.metadata import build_metadata, describe
 from quorumshift.domain.deployment.progress import (
     Alarm,
     DeploymentStage,
+    DeploymentStatus,
     EndedBy,
-    Progress,
     StageStatus,
     Traffic,
 )
@@ -37,7 +37,7 @@ def deployments(api: Api) -> CodeDeployDeployments:
 
 def succeeded(number: int, revision: int, over: int, **more: Any) -> dict[str, Any]:
     family = ARN.removesuffix("12")
-    mark = mark_for(f"e{number}", f"{family}{revision}", f"{family}{over}")
+    mark = build_metadata(f"e{number}", f"{family}{revision}", f"{family}{over}")
     return {
         "deploymentId": f"d-{number}",
         "status": "Succeeded",
@@ -107,9 +107,9 @@ def test_a_running_deployment_is_told_stage_by_stage() -> None:
             },
         }
     }
-    description = describe("", mark_for(EXECUTION, ARN))
+    description = describe("", build_metadata(EXECUTION, ARN))
     rollout = looked_at({"status": "InProgress", "description": description}, target)
-    assert rollout.progress is Progress.RUNNING
+    assert rollout.progress is DeploymentStatus.RUNNING
     assert rollout.stages == (
         DeploymentStage("BeforeInstall", StageStatus.DONE),
         DeploymentStage("AfterInstall", StageStatus.FAILED, "said no"),

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Alarm, Progress
+from quorumshift.domain.deployment.progress import Alarm, DeploymentStatus
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.recovery.periodic import WATCHDOG_GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import ReverseHandovers
@@ -169,7 +169,7 @@ def test_a_new_service_has_no_votes_to_move(
 def test_a_deployment_that_was_stopped_gets_no_handover(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
-    service.rollout = replace(service.rollout, progress=Progress.STOPPED)
+    service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED)
     assert votes.answer(LAST) == NO
     assert not handovers.started
 
@@ -190,14 +190,14 @@ def test_green_ends_when_its_vote_is_back(
     assert bool(handovers.rolling_back) is (stage != "RECONCILE_SERVICE")
 
 
-@pytest.mark.parametrize("progress", [Progress.RUNNING, Progress.STOPPED])
+@pytest.mark.parametrize("progress", [DeploymentStatus.RUNNING, DeploymentStatus.STOPPED])
 def test_if_the_call_does_not_say_which_way_it_goes_the_deployment_does(
-    votes: HandoverGate, service: MemoryService, progress: Progress
+    votes: HandoverGate, service: MemoryService, progress: DeploymentStatus
 ) -> None:
     service.raft.admit("g1", ["b1"])
     service.rollout = replace(service.rollout, progress=progress)
     reply = votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", is_rollback=None))
-    assert (reply == YES) is (progress is Progress.RUNNING)
+    assert (reply == YES) is (progress is DeploymentStatus.RUNNING)
 
 
 def test_without_a_quorum_nothing_ends(votes: HandoverGate, service: MemoryService) -> None:

@@ -10,7 +10,7 @@ import pytest
 from quorumshift.adapters.aws.client import Client
 from quorumshift.engines.ecs.deployments import ServiceDeployments
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
-from quorumshift.engines.ecs.listed import ServiceRevisions
+from quorumshift.engines.ecs.listing import ServiceRevisions
 from tests.adapters.aws.api import Api
 
 PREFIX = "arn:aws:ecs:us-east-1:123456789012:service-deployment/c/s/"

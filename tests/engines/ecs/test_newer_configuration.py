@@ -10,9 +10,9 @@ import botocore.session
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
-from quorumshift.engines.ecs.listed import ListedDeployments
+from quorumshift.engines.ecs.listing import ListedDeployments
 from quorumshift.engines.ecs.starter import ServiceStarter
 from tests.adapters.aws.loopback import Reply, client, serving
 
@@ -54,7 +54,7 @@ def test_a_hook_keeps_the_time_that_its_stack_gave_it() -> None:
             "family:2",
             "canary:10%/5m",
             "why",
-            mark_for("execution", "family:2"),
+            build_metadata("execution", "family:2"),
             "2026-12-22T08:00:00Z",
         )
     (asked,) = sent

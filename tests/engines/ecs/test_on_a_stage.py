@@ -17,8 +17,8 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.marks import mark_for
-from quorumshift.domain.deployment.progress import EndedBy, Progress, StageStatus, Traffic
+from quorumshift.domain.deployment.metadata import build_metadata
+from quorumshift.domain.deployment.progress import DeploymentStatus, EndedBy, StageStatus, Traffic
 from quorumshift.domain.errors import (
     DeploymentActive,
     DeploymentRefused,
@@ -27,7 +27,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.engines.ecs.deployments import ServiceAlarms, ServiceDeployments
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, HookCall
-from quorumshift.engines.ecs.listed import ListedDeployments, ServiceRevisions, get_deployment_id
+from quorumshift.engines.ecs.listing import ListedDeployments, ServiceRevisions, get_deployment_id
 from quorumshift.engines.ecs.starter import ServiceStarter
 from quorumshift.engines.ecs.traffic import ServiceRules
 
@@ -58,14 +58,14 @@ class Ours:
         starter = ServiceStarter(*self.which, self.asked, SystemClock())
         live = self.tasks.live()
         new = self.stage.stage.definition()
-        mark = mark_for(execution, new, live, **more)
+        mark = build_metadata(execution, new, live, **more)
         return starter.start(new, config, "why", mark, self.began, ignore_alarms=ignore_alarms).id
 
     def colours(self, deployment: str | None) -> list[Colour]:
         """Of all tasks that run."""
         return sorted(task.colour for task in self.tasks.roster(deployment).tasks)
 
-    def end(self, deployment: str, progress: Progress = Progress.SUCCEEDED) -> None:
+    def end(self, deployment: str, progress: DeploymentStatus = DeploymentStatus.SUCCEEDED) -> None:
         """Wait for its end, and that of its rollback."""
         until(lambda: self.deployments.active() is None)
         assert self.deployments.describe(deployment).progress is progress
@@ -118,7 +118,7 @@ def test_a_deployment_from_start_to_end(guard: Callable[..., Ours]) -> None:
     handing_over = "AfterAllowTraffic"
     until(lambda: ours.deployments.describe(deployment).stage(handing_over) is StageStatus.RUNNING)
     found = ours.deployments.describe(deployment)
-    assert found.progress is Progress.RUNNING
+    assert found.progress is DeploymentStatus.RUNNING
     assert found.traffic is not None
     assert (found.traffic.blue, found.traffic.green) == (0, 100)
     assert not any(
@@ -130,11 +130,11 @@ def test_a_deployment_from_start_to_end(guard: Callable[..., Ours]) -> None:
 
     ours.deployments.stop(deployment)
     assert ours.deployments.active() in (f"{deployment}-rollback", None)
-    ours.end(deployment, Progress.STOPPED)
+    ours.end(deployment, DeploymentStatus.STOPPED)
     undone = ours.deployments.describe(deployment)
     assert (undone.undone_by, undone.ended_by) == (f"{deployment}-rollback", EndedBy.REQUEST)
     back = ours.deployments.describe(f"{deployment}-rollback")
-    assert (back.progress, back.undoes) == (Progress.SUCCEEDED, deployment)
+    assert (back.progress, back.undoes) == (DeploymentStatus.SUCCEEDED, deployment)
     assert ours.tasks.live() == before
     until(lambda: ours.colours(deployment) == [Colour.BLUE])
     ours.deployments.stop(deployment)  # it has ended, which is no error
@@ -148,7 +148,7 @@ def test_after_a_rollback_blue_serves_whatever_the_weights_say(
     ours = guard("POST_PRODUCTION_TRAFFIC_SHIFT", "FAILED")
     before = ours.tasks.live()
     deployment = ours.start(uuid.uuid4().hex)
-    ours.end(deployment, Progress.FAILED)
+    ours.end(deployment, DeploymentStatus.FAILED)
     listed = ListedDeployments(*ours.which)
     (found,) = listed.describe_all([listed.build_arn(deployment)])
     assert found["targetServiceRevision"]["requestedProductionTrafficWeight"] == 100 * (not resets)
@@ -192,8 +192,8 @@ def test_after_a_lost_reply_the_deployment_is_adopted(guard: Callable[..., Ours]
     starter = ServiceStarter(Lossy(), cluster, name, ours.asked, SystemClock())
     new = ours.stage.stage.definition()
     with pytest.raises(Transient):
-        starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
-    again = starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
+        starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
+    again = starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
     assert again.adopted
     ours.end(again.id)
     found = ours.client.list_service_deployments(
@@ -227,10 +227,10 @@ def test_a_deployment_that_ecs_does_not_list_yet_is_not_started_again(
     new = ours.stage.stage.definition()
     for _ in range(2):
         with pytest.raises(Transient, match="does not list it yet"):
-            starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
+            starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
     assert updates == ["update_service"]
     late.lists = True
-    found = starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
+    found = starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
     assert found.adopted
     ours.end(found.id)
 
@@ -263,12 +263,12 @@ def test_who_is_overtaken_at_the_start_never_follows_the_other_deployment(
     new = ours.stage.stage.definition()
     if shown:
         assert (
-            starter.start(new, "blue-green", "", mark_for(execution, new), ours.began).id
+            starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began).id
             not in theirs
         )
     else:
         with pytest.raises(Transient, match="cannot identify its own yet"):
-            starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
+            starter.start(new, "blue-green", "", build_metadata(execution, new), ours.began)
     assert len(theirs) == 1
 
 
@@ -308,7 +308,7 @@ def test_who_took_the_place_of_a_deployment_is_named(
     with hook.held():
         mine = ours.start(uuid.uuid4().hex)
         ours.client.update_service(cluster=name, service=name, forceNewDeployment=True)
-    ours.end(mine, Progress.STOPPED)
+    ours.end(mine, DeploymentStatus.STOPPED)
     theirs = ours.deployments.describe(mine).replaced_by
     assert theirs is not None
     ours.end(theirs)
@@ -378,7 +378,7 @@ def test_blue_stays_as_long_as_it_is_of_use(
     starter = ServiceStarter(*ours.which, ours.asked, SystemClock(), bake_minutes=1)
     new, execution = ours.stage.stage.definition(), uuid.uuid4().hex
     found = starter.start(
-        new, "blue-green", "", mark_for(execution, new, irreversible=irreversible), ours.began
+        new, "blue-green", "", build_metadata(execution, new, irreversible=irreversible), ours.began
     )
     described = ours.client.describe_services(cluster=ours.which[1], services=[ours.which[2]])
     (service,) = described["services"]
@@ -397,7 +397,7 @@ def test_while_blue_ends_ecs_refuses_to_stop(
     deployment = ours.start(uuid.uuid4().hex)
     until(lambda: ours.deployments.describe(deployment).unstoppable)
     ours.deployments.stop(deployment)
-    assert ours.deployments.describe(deployment).progress is Progress.RUNNING
+    assert ours.deployments.describe(deployment).progress is DeploymentStatus.RUNNING
     protect(**which, protectionEnabled=False)
     ours.end(deployment)
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.deployment.approval import is_final
-from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.metadata import DeploymentMetadata
 from quorumshift.domain.deployment.progress import EndedBy, StageStatus
 from quorumshift.engines.ecs import deployments as reading
 
@@ -27,7 +27,9 @@ def told(stage: str, green: float) -> dict[str, Any]:
 @pytest.mark.parametrize(("green", "final"), [(10, False), (100, True)])
 def test_a_canary_bakes_twice_and_can_be_stopped_the_first_time(green: float, final: bool) -> None:
     """AWS does not say whether it also calls the pause between two steps BAKE_TIME."""
-    found = reading.parse_deployment(told("BAKE_TIME", green), Mark("0", 2, irreversible=True))
+    found = reading.parse_deployment(
+        told("BAKE_TIME", green), DeploymentMetadata("0", 2, irreversible=True)
+    )
     assert is_final(found, None) is final
     expected = StageStatus.RUNNING if green < 100 else StageStatus.DONE
     assert found.stage("AllowTraffic") is expected

@@ -22,12 +22,12 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.adopt.reading import read_running_service
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.existing_service import ExistingService
-from quorumshift.domain.deployment.marks import mark_for
-from quorumshift.domain.deployment.progress import Progress, Traffic
+from quorumshift.domain.deployment.metadata import build_metadata
+from quorumshift.domain.deployment.progress import DeploymentStatus, Traffic
 from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.domain.errors import DeploymentRefused, MissingResource
 from quorumshift.engines.ecs.deployments import ServiceDeployments
-from quorumshift.engines.ecs.listed import ServiceRevisions
+from quorumshift.engines.ecs.listing import ServiceRevisions
 from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
 from quorumshift.engines.ecs.traffic import ServiceRules
 from quorumshift.names import HOOKS, kebab
@@ -87,12 +87,14 @@ class Moving:
         """Deploy it; the deployment's id."""
         starter = ServiceStarter(*self.which, lambda _: {}, SystemClock(), takeover=self._move)
         since, execution = datetime.now(UTC).isoformat(), uuid.uuid4().hex
-        return starter.start(revision, "blue-green", "why", mark_for(execution, revision), since).id
+        return starter.start(
+            revision, "blue-green", "why", build_metadata(execution, revision), since
+        ).id
 
     def end(self, deployment: str) -> None:
         """Wait for its good end."""
         until(lambda: self.deployments.active() is None)
-        assert self.deployments.describe(deployment).progress is Progress.SUCCEEDED
+        assert self.deployments.describe(deployment).progress is DeploymentStatus.SUCCEEDED
 
 
 @pytest.fixture(params=[True, False], ids=["a revision", "a task set"])
@@ -215,7 +217,7 @@ def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
         until(lambda: ours.deployments.active() is None)
         found = ours.deployments.describe(first)
         assert (found.progress, found.creates_service, ours.tasks.live()) == (
-            Progress.FAILED,
+            DeploymentStatus.FAILED,
             False,
             live,
         )

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.rules import Due, Phase, Rule
+from quorumshift.domain.rules import Phase, ReplacementReason, Rule
 from tests.adapters.aws.api import refusal
 from tests.crash.faults import Fault
 from tests.crash.rolling.scheduler import JOINING, SHAPES
@@ -521,4 +521,4 @@ def test_a_deployment_that_ecs_has_given_up_is_not_called_deployed_or_gone_back_
 
 def test_the_manual_explains_each_rule_reason_and_phase_by_its_name():
     page = (ROOT / "docs" / "reference" / "guard.md").read_text(encoding="utf-8")
-    assert [one for one in (*Rule, *Due, *Phase) if f"`{one}`" not in page] == []
+    assert [one for one in (*Rule, *ReplacementReason, *Phase) if f"`{one}`" not in page] == []

@@ -11,12 +11,12 @@ import pytest
 from quorumshift import registry
 from quorumshift.adapters.aws.client import Client
 from quorumshift.config.deployment import Deployment
-from quorumshift.doctor.checks import CheckState, Fact
-from quorumshift.domain.cluster.observation import Membership, RaftRole, quorum
+from quorumshift.doctor.checks import CheckState, QueryResult
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import DeploymentRefused
-from quorumshift.guard.fitness import judge
+from quorumshift.guard.service_requirements import judge
 from quorumshift.wiring import Wiring
 from tasks.rolling import register_task_definition as state
 from tests.doctor.accounts import expecting, fit
@@ -141,7 +141,9 @@ def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision(monkey
 
 def raft_fails(seen):
     expected = expecting(deployment=Deployment(engine="rolling"))
-    group = judged("Raft", expected, fit(observation=Fact(ClusterState(seen, stopped=False))))
+    group = judged(
+        "Raft", expected, fit(observation=QueryResult(ClusterState(seen, stopped=False)))
+    )
     return {one.name: one.seen for one in group.checks if one.state is CheckState.FAIL}
 
 
@@ -159,7 +161,7 @@ def test_doctor_names_a_voter_of_no_service():
 def test_doctor_names_a_server_that_cannot_be_read():
     seen = cluster()
     mute = (replace(one, raft_id=None, report=None, role=RaftRole.NON_MEMBER) for one in seen.nodes)
-    found = raft_fails(replace(seen, nodes=tuple(mute), membership=Membership.UNKNOWN))
+    found = raft_fails(replace(seen, nodes=tuple(mute), membership=MemberListSource.UNKNOWN))
     assert found["server"] == "no task responded to etcd requests on port 2379"
 
 

@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from quorumshift.domain.data import to_json
 from quorumshift.domain.maintenance.plan import DuePlan, DueVoter
-from quorumshift.domain.rules import Due, Rule
+from quorumshift.domain.rules import ReplacementReason, Rule
+from quorumshift.domain.serialization import to_json
 from tests.crash.faults import Fault
 from tests.crash.machines import DEPLOY
 from tests.crash.rolling.scheduler import RETIRED
@@ -287,7 +287,7 @@ def test_doctor_fails_a_retirement_without_a_wait(days, state, tmp_path):
 def test_doctor_fails_a_deadline_that_the_cluster_cannot_meet(hours, rule, state, tmp_path):
     account, file, now = RollingAccount("etcd"), tmp_path / "quorumshift.toml", time.time()
     account.init(file, "main/etcd")
-    voter = DueVoter("10.0.0.1", "task", "etcd", Due.RETIRING, now + hours * HOUR)
+    voter = DueVoter("10.0.0.1", "task", "etcd", ReplacementReason.RETIRING, now + hours * HOUR)
     account.streams["due"] = [json.dumps(to_json(DuePlan(now, (voter,), rule, "Why.")))]
     found = account.doctor(file)["deployment/due nodes"]
     assert found["state"] == state

@@ -3,11 +3,11 @@
 from types import SimpleNamespace
 
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
 )
 from quorumshift.guard.aws.fleet import NamedMembers
 from quorumshift.servers.statuses import reports, with_addresses
@@ -17,10 +17,11 @@ def test_a_named_member_that_is_down_leaves_the_member_list_trusted():
     """Otherwise its task would never be released, and no deployment could repair it."""
     listed = [RaftMember(one, f"etcd-{one}.internal", RaftRole.VOTER) for one in "123"]
     up = [
-        SimpleNamespace(address=f"10.0.0.{one}", report=Report(one, 2, "1", 9, 9)) for one in "12"
+        SimpleNamespace(address=f"10.0.0.{one}", report=MemberStatus(one, 2, "1", 9, 9))
+        for one in "12"
     ]
     members, warnings = with_addresses(listed, up)
-    told = RaftView(members, Membership.CONFIRMED, reports(up), (*warnings, "Another doubt."))
+    told = RaftView(members, MemberListSource.CONFIRMED, reports(up), (*warnings, "Another doubt."))
     view = NamedMembers(SimpleNamespace(observe=lambda _: told)).observe([])
     assert [one.address for one in view.members] == ["10.0.0.1", "10.0.0.2", "etcd-3.internal"]
     assert (len(warnings), view.unknown) == (1, ("Another doubt.",))

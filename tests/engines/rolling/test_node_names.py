@@ -7,11 +7,11 @@ import sys
 
 import pytest
 
-from quorumshift.domain.cluster.naming import named, stable_names
+from quorumshift.domain.cluster.naming import replace_addresses_with_names, stable_names
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     Node,
     RaftRole,
 )
@@ -118,7 +118,9 @@ def test_ids_that_begin_alike_are_shown_in_full():
     ],
 )
 def test_an_address_in_a_sentence_becomes_a_name(text, expected):
-    assert named(text, {"10.0.0.1": "zk-1", "10.0.0.12": "zk-2"}) == (expected or text)
+    assert replace_addresses_with_names(text, {"10.0.0.1": "zk-1", "10.0.0.12": "zk-2"}) == (
+        expected or text
+    )
 
 
 @pytest.mark.parametrize("hung", [("node-3",), ("node-2", "node-3")])
@@ -161,6 +163,8 @@ def test_in_a_report_a_task_at_a_used_address_gets_a_number_of_its_own():
     names, numbers = None, []
     for task in ("first", "first", None, "second", "second"):
         node = Node("10.0.0.1", Colour.GREEN if task else Colour.NONE, RaftRole.VOTER, task)
-        names = Nodes(ClusterObservation(0, (node,), 1, Membership.CONFIRMED), names, by_task=True)
+        names = Nodes(
+            ClusterObservation(0, (node,), 1, MemberListSource.CONFIRMED), names, by_task=True
+        )
         numbers.append(names["10.0.0.1"])
     assert numbers == ["g1", "g1", "g1", "g2", "g2"]

@@ -11,7 +11,7 @@ import tasks.wiring
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.domain.observing import NOT_GUARDED
+from quorumshift.domain.observe_only_text import NOT_GUARDED
 from tests.cli.test_adoption import run
 from tests.crash.aws import when
 from tests.crash.faults import read

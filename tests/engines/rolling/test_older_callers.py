@@ -7,9 +7,9 @@ from greenlet import getcurrent
 
 from quorumshift.cli.commands import resume
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.guard.decisions import older
+from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import Record, Status
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from tests.adapters.aws.api import refusal
 from tests.engines.rolling.test_bad_days import BOTH, change_reports, cluster, subjects
 from tests.engines.rolling.test_going_back import CRASHES, deploys, digests
@@ -41,10 +41,15 @@ def as_old_command(at, act):
 
 def old_stop(deployments):
     """It logs the record, and deploys the revisions from before, with their tags."""
-    record = older.as_logged(deployments.newest())
+    record = legacy_records.as_logged(deployments.newest())
     bad = tuple(one.id for one in record.targets.values())
-    stopped = replace(record, status=Status.ROLLING_BACK, ended_by=EndedBy.REQUEST, bad=bad)
-    deployments.store.stream(Record, "deployments").write(stopped)
+    stopped = replace(
+        record,
+        status=RecordStatus.ROLLING_BACK,
+        ended_by=EndedBy.REQUEST,
+        failed_deployment_ids=bad,
+    )
+    deployments.store.stream(DeploymentRecord, "deployments").write(stopped)
     for name, revision in record.before.items():
         if record.targets[name].revision != revision:
             deployments.fleet.deploy(name, revision)

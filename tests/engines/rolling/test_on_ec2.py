@@ -16,7 +16,7 @@ from quorumshift.adopt.drafting import draft_of
 from quorumshift.adopt.reading import read_running_service
 from quorumshift.config import load
 from quorumshift.guard.aws.fleet import Fleet
-from quorumshift.guard.fitness import judge
+from quorumshift.guard.service_requirements import judge
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.world import RollingWorld
 from tests.crash.world import BEGAN

@@ -127,7 +127,7 @@ def test_a_node_that_loads_for_longer_than_it_may_is_waited_for(tmp_path):
         def loading(addresses):
             view, left = observe(addresses), max(0, round(until - world.hub.now))
             reports = {
-                address: replace(one, complaint="loads", applied_index=1200 - left)
+                address: replace(one, unhealthy_reason="loads", applied_index=1200 - left)
                 for address, one in view.reports.items()
                 if left and address.startswith("10.1.")
             }

@@ -10,15 +10,15 @@ import pytest
 
 from quorumshift.adapters.aws.table import DynamoTable, NoTable
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.data import KeepsUnknownKeys, to_json
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.maintenance.notices import NOTICES, Retirement
+from quorumshift.domain.serialization import KeepsUnknownKeys, to_json
 from quorumshift.guard.aws.older_store import for_command
 from quorumshift.guard.aws.store import Store
-from quorumshift.guard.decisions import older
+from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
-from quorumshift.guard.model.record import Record, Status
-from quorumshift.guard.model.state import Earlier, State
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
+from quorumshift.guard.model.state import Earlier, GuardState
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.conftest import client
 from tests.guard.situations import version
@@ -55,8 +55,8 @@ HELD = play("stick mixed").state
 
 def test_of_two_writers_of_the_same_state_one_wins(store):
     store.create_table()
-    assert store().save(State(), RUNNING)
-    assert not store().save(State(), HELD)
+    assert store().save(GuardState(), RUNNING)
+    assert not store().save(GuardState(), HELD)
     read = store().load()
     assert store().save(read, HELD)
     assert not store().save(read, replace(RUNNING, good={}))
@@ -66,39 +66,42 @@ def test_of_two_writers_of_the_same_state_one_wins(store):
 def test_a_record_that_a_later_one_follows_is_kept(store):
     store.create_table()
     later = replace(RUNNING.record, id="r-later", after=RUNNING.record.id)
-    store().save(State(), RUNNING)
+    store().save(GuardState(), RUNNING)
     store().save(store().load(), replace(RUNNING, record=later))
     found = [(one.id, one.status) for one in store().records(store().load())]
-    assert found == [("r-later", Status.RUNNING), (RUNNING.record.id, Status.SUPERSEDED)]
+    assert found == [
+        ("r-later", RecordStatus.RUNNING),
+        (RUNNING.record.id, RecordStatus.SUPERSEDED),
+    ]
 
 
 def test_without_a_table_a_function_fails_and_a_command_uses_the_log(store):
     with pytest.raises(NoTable):
         store().load()
-    assert store(command=True).save(State(), HELD)
-    assert store(command=True).load().record.status is Status.HELD
+    assert store(command=True).save(GuardState(), HELD)
+    assert store(command=True).load().record.status is RecordStatus.HELD
 
 
 def test_the_migration_keeps_the_hold_the_identity_and_the_notices(store):
     old, identity = store(command=True), Identity(cluster="c-1")
     notice = Retirement(time.time(), time.time() + 86_400, ("s0",))
-    old.save(State(), HELD)
+    old.save(GuardState(), HELD)
     old.identity.write(identity)
     old.stream(Retirement, NOTICES).write(notice)
     store.create_table()
     record = store().load(migrates=True).record
-    assert (record.status, record.held_at) == (Status.HELD, HELD.record.held_at)
+    assert (record.status, record.held_at) == (RecordStatus.HELD, HELD.record.held_at)
     assert record.good("s0").revision == "arn/app:1"
     assert (store().identity.read(), store().notices.read()) == (identity, notice)
 
 
 def test_a_new_stack_takes_nothing_from_the_log_of_an_earlier_guard(store):
     old = store(command=True)
-    old.save(State(), HELD)
+    old.save(GuardState(), HELD)
     old.identity.write(Identity(cluster="c-1"))
     store.create_table()
     store().begin()
-    assert (store().load(migrates=True), store().identity.read()) == (State(serial=1), None)
+    assert (store().load(migrates=True), store().identity.read()) == (GuardState(serial=1), None)
     store().save(store().load(), RUNNING)
     store().begin()
     assert store().load().record == RUNNING.record
@@ -106,11 +109,11 @@ def test_a_new_stack_takes_nothing_from_the_log_of_an_earlier_guard(store):
 
 def test_what_an_old_function_writes_during_the_update_is_taken_in(store):
     old = store(command=True)
-    old.save(State(), RUNNING)
+    old.save(GuardState(), RUNNING)
     store.create_table()
     store().load(migrates=True)
-    old.stream(Record, "deployments").write(older.as_logged(HELD.record))
-    assert store().load(migrates=True).record.status is Status.HELD
+    old.stream(DeploymentRecord, "deployments").write(legacy_records.as_logged(HELD.record))
+    assert store().load(migrates=True).record.status is RecordStatus.HELD
 
 
 def test_an_old_commands_approval_is_read_from_the_log(store):
@@ -149,7 +152,7 @@ def test_service_settings_survive_a_writer_that_drops_them(store):
 
     store.create_table()
     state = replace(RUNNING, earlier=(Earlier({"s0": version("older0")}),), setups={"f": "{}"})
-    store().save(State(), state)
+    store().save(GuardState(), state)
     table = store().table
     table.put("state", json.dumps(json.loads(table.get("state").text, object_hook=drop)), over=1)
     assert store().load() == replace(state, serial=2)
@@ -160,8 +163,8 @@ def test_every_type_in_the_state_keeps_them():
         inner = get_type_hints(hint).values() if is_dataclass(hint) else get_args(hint)
         return [hint, *(found for one in inner for found in types_in(one))]
 
-    stored = set(filter(is_dataclass, types_in(State)))
-    assert Record in stored
+    stored = set(filter(is_dataclass, types_in(GuardState)))
+    assert DeploymentRecord in stored
     assert [one for one in stored if not issubclass(one, KeepsUnknownKeys)] == []
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.servers.statuses import NoStatus
+from quorumshift.servers.statuses import UnreachableReason
 from quorumshift.servers.zookeeper.nodes import Ensemble, Server, Status, combine
 from tests.engines.rolling.terminal import terminal
 
@@ -23,7 +23,7 @@ def respond_like_zookeeper(world):
     def ask(address):
         node = cluster.at(address)
         if address in world.unreachable or not (node and node.up and cluster.leads()):
-            return NoStatus(f"{address}: timed out")
+            return UnreachableReason(f"{address}: timed out")
         mode = "leader" if node.raft_id == cluster.leader else "follower"
         zxid = cluster.term << 32 | node.applied
         return Status(address, node.raft_id, mode, zxid, Ensemble(servers, 1), 0, "")

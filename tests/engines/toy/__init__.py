@@ -1,6 +1,6 @@
 """The smallest engine: it keeps its deployments in a parameter store that the test provides."""
 
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.engines.blue_green import BlueGreen
 from quorumshift.engines.blue_green.config import BLUE_GREEN
 from quorumshift.function_specs import EngineFunctions, Need
@@ -11,12 +11,12 @@ class ToyDeployments:
         self._ssm = ssm
 
     def describe(self, deployment):
-        return Deployment(deployment, Progress(self._ssm.get_parameter(Name=deployment)))
+        return Deployment(deployment, DeploymentStatus(self._ssm.get_parameter(Name=deployment)))
 
     brief = describe
 
     def stop(self, deployment):
-        self._ssm.put_parameter(Name=deployment, Value=Progress.STOPPED.value)
+        self._ssm.put_parameter(Name=deployment, Value=DeploymentStatus.STOPPED.value)
 
 
 class Toy(BlueGreen):

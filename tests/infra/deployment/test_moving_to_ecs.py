@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from quorumshift.config.settings import measure_environment
-from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.existing_service import ExistingService
+from quorumshift.domain.serialization import from_json
 from quorumshift.names import Names
 from tests.infra.deployment.test_functions import functions
 from tests.infra.service.test_load_balancing import groups

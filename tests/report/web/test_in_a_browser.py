@@ -15,7 +15,7 @@ import pytest
 from awsstage.testing.service import until
 from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.approval import TRAFFIC, Pause
+from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
 from quorumshift.names import Names
 from quorumshift.report.views import view_of
 from quorumshift.report.web.page import as_html
@@ -219,7 +219,7 @@ def test_a_person_approves(page: Page) -> None:
     running = replace(execution, status="RUNNING", stopped=None)
     answers: list[tuple[str, bool]] = []
 
-    def decide(which: str, pause: Pause, *, approved: bool, who: str) -> Any:
+    def decide(which: str, pause: ApprovalPoint, *, approved: bool, who: str) -> Any:
         assert pause is TRAFFIC
         answers.append((which, approved))
         return pause, SimpleNamespace(reason=f"approved by {who}")

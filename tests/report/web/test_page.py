@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.marks import make_room
+from quorumshift.domain.deployment.metadata import build_preemption_record
 from quorumshift.report.web.page import PageModel, as_html, without_advice_to_report
 from quorumshift.report.web.sharing import shared
 from tests.pages.playground import playground
@@ -167,7 +167,7 @@ def test_what_is_shared_does_not_say_who_asked_or_approved() -> None:
 )
 def test_a_shared_report_does_not_name_who_preempted_the_deployment(who: str) -> None:
     def preempted_by(name: str) -> dict[str, Any]:
-        mark = make_room("hotfix-7", name, "commit 0123abc of owner/name")
+        mark = build_preemption_record("hotfix-7", name, "commit 0123abc of owner/name")
         return {
             **document(),
             "cause": f"The deployment was preempted: {mark.reason}.",

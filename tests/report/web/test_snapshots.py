@@ -10,8 +10,8 @@ import pytest
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.execution import Event, EventType
+from quorumshift.domain.serialization import to_json
 from quorumshift.engines.ecs import deployments as reading
 from quorumshift.names import HOOKS
 from quorumshift.report.web.snapshots import STAGES_SAY, SnapshotSeries

@@ -20,7 +20,7 @@ from quorumshift import registry
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import CallFailed
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.autopilot.control import AutopilotRaft
 from tests.servers.bench import leader, until
 
@@ -131,8 +131,12 @@ class AutopilotBench:
         def whole():
             view = self.control.observe(addresses)
             ids = {member.raft_id for member in view.members}
-            well = [one for one in view.reports.values() if one.voters == ids and not one.complaint]
-            confirmed = view.membership is Membership.CONFIRMED
+            well = [
+                one
+                for one in view.reports.values()
+                if one.voters == ids and not one.unhealthy_reason
+            ]
+            confirmed = view.membership is MemberListSource.CONFIRMED
             return confirmed and leader(view) and len(well) == len(ids) == len(addresses)
 
         until(self, "a whole cluster", whole)

@@ -10,7 +10,7 @@ from quorumshift import registry
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.servers.autopilot.control import AutopilotRaft, AutopilotSnapshots
 from quorumshift.servers.autopilot.nodes import NO_VOTE
@@ -30,12 +30,12 @@ def test_the_list_is_confirmed_by_a_write_that_changes_no_setting(start, server)
 
     view = bench.control.observe([at])
 
-    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     assert view.reports[at].last_index > before.reports[at].last_index
     assert bench.call(at, "GET", AUTOPILOT).body == settings
     assert "bootstrap_expect" in " ".join(view.warnings)
     # The others may be the real cluster.
-    assert bench.control.observe([at, bench.spare(0)]).membership is Membership.LOCAL
+    assert bench.control.observe([at, bench.spare(0)]).membership is MemberListSource.LOCAL
 
 
 @pytest.mark.slow
@@ -57,7 +57,7 @@ def test_another_product_is_refused_by_name(shared):
     other = {"consul": "nomad", "nomad": "consul"}[shared.name]
     kind = registry.server_kind(other)
     view = AutopilotRaft(kind, shared.port, Access(), kind.full_capabilities).observe(shared.voters)
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert f"does not look like a {kind.title} server" in view.unsupported[0]
     assert "Check raft.dialect" in view.unsupported[0]
 
@@ -89,7 +89,7 @@ def test_a_removal_that_is_not_committed_is_not_confirmed(start, name):
 
     assert view.reports[at].leader == ids(before)[at]
     assert set(ids(view)) == {at, gone[1]}
-    assert view.membership is Membership.LOCAL
+    assert view.membership is MemberListSource.LOCAL
     with pytest.raises(Transient):
         bench.control.remove(ids(before)[gone[0]], [at])
 
@@ -196,7 +196,7 @@ def test_a_non_voter_is_a_voter_with_a_complaint_and_a_lone_leader_is_left_out(s
 
     view = bench.control.observe([*via, new, lone])
 
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert standings(view) == dict.fromkeys([*via, new], RaftRole.VOTER)
     assert {at: one.complaint for at, one in view.reports.items() if one.complaint} == {
         new: NO_VOTE
@@ -235,7 +235,9 @@ def test_a_nomad_that_skips_releases_is_unhealthy_and_the_others_are_not(start):
 
     view = bench.control.observe([*bench.voters, near, far])
 
-    complaints = {at: one.complaint for at, one in view.reports.items() if one.complaint}
+    complaints = {
+        at: one.unhealthy_reason for at, one in view.reports.items() if one.unhealthy_reason
+    }
     gap = "more than two releases away from the other servers (1.7.7)"
     assert complaints == {far: f"runs Nomad 1.11.3, which is {gap}"}
     persist(bench, lambda: bench.control.transfer(ids(view)[near], bench.voters))

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorumshift.adapters.access import Access
-from quorumshift.domain.cluster.copies import Agreement
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.servers.autopilot.control import AutopilotSnapshots
 from quorumshift.servers.autopilot.copies import Listing, Unread, reading_of
 from tests.servers.autopilot.cluster import program

@@ -92,4 +92,4 @@ def test_a_server_that_asks_for_no_vote_is_not_promised_one(start):
     bench.more["non_voting_server"] = True
     bench.boot(new)
     persist(bench, lambda: bench.control.admit(new, via))
-    assert "non_voting_server" in bench.control.observe([*via, new]).reports[new].complaint
+    assert "non_voting_server" in bench.control.observe([*via, new]).reports[new].unhealthy_reason

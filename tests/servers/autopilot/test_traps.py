@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from quorumshift.adapters.access import Access, NodeCredentials
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.autopilot.control import AutopilotRaft, AutopilotSnapshots
 from quorumshift.servers.consul import KIND as CONSUL
@@ -134,11 +134,11 @@ def test_a_transfer_needs_a_release_that_has_one():
 @pytest.mark.parametrize(
     ("second", "write", "membership"),
     [
-        (status(), False, Membership.CONFIRMED),
-        (status(), "<html>", Membership.LOCAL),
-        (status(term="4"), False, Membership.LOCAL),
-        (status(state="Follower"), False, Membership.LOCAL),
-        (status(latest_configuration="[]"), False, Membership.LOCAL),
+        (status(), False, MemberListSource.CONFIRMED),
+        (status(), "<html>", MemberListSource.LOCAL),
+        (status(term="4"), False, MemberListSource.LOCAL),
+        (status(state="Follower"), False, MemberListSource.LOCAL),
+        (status(latest_configuration="[]"), False, MemberListSource.LOCAL),
     ],
 )
 def test_nothing_may_change_around_the_write(second, write, membership):

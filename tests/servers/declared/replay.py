@@ -23,7 +23,7 @@ from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import QUESTIONS, VALUES, Declaration
 from quorumshift.servers.declared.control import Answer, DeclaredNodes
 from quorumshift.servers.declared.doctor import recipe_of
-from quorumshift.servers.declared.questions import Question
+from quorumshift.servers.declared.http_checks import HttpCheck
 
 RESPONSES = Path(__file__).parents[2] / "testdata/presets"
 NODE, PEERS = "10.0.0.1", ("10.0.0.2", "10.0.0.3")
@@ -90,7 +90,7 @@ class Check:
 
     @property
     def question(self):
-        return (Question.of_value if self.key in VALUES else Question.parse)(self.text)
+        return (HttpCheck.of_value if self.key in VALUES else HttpCheck.parse)(self.text)
 
     def ask(self, responses):
         """Return the result of an HTTP check."""
@@ -103,7 +103,7 @@ class Check:
             return run_sidecar(sidecar_of(self.preset, self.text), responses, folder)
         if self.key == "members":
             nodes = ReplayedNodes(Declaration(server=self.preset, members=self.text), responses)
-            return not nodes.observe([NODE, *PEERS]).reports[NODE].complaint
+            return not nodes.observe([NODE, *PEERS]).reports[NODE].unhealthy_reason
         return self.ask(responses).yes
 
 

@@ -44,8 +44,8 @@ def new(*healthy):
 @pytest.mark.parametrize("healthy", [True, False])
 def test_a_task_from_before_the_containers_is_as_healthy_as_ecs_says(healthy):
     found = reports(old(healthy=healthy), new())
-    assert bool(found["old"].complaint) == (not healthy)
-    assert found["new"].complaint
+    assert bool(found["old"].unhealthy_reason) == (not healthy)
+    assert found["new"].unhealthy_reason
 
 
 def test_a_task_from_before_the_containers_is_spared_on_the_word_of_those_that_have_them():

@@ -16,7 +16,7 @@ import trustme
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adopt import presets
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Colour, Membership, Task
+from quorumshift.domain.cluster.observation import Colour, MemberListSource, Task
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
@@ -119,7 +119,7 @@ def client(node, credentials=NodeCredentials, **keys):
     ],
 )
 def test_a_node_is_ready_only_by_the_declared_answer(node, ready, complaint):
-    said = client(node, ready=ready).observe([node.address]).reports[node.address].complaint
+    said = client(node, ready=ready).observe([node.address]).reports[node.address].unhealthy_reason
     assert bool(said) == bool(complaint), said
     assert complaint in said, said
 
@@ -135,7 +135,7 @@ def test_a_node_that_does_not_answer_is_a_member_without_a_report(node):
     view = nodes.observe([node.address, silent])
     assert (len(view.members), [*view.reports]) == (2, [node.address])
     alone = nodes.observe([silent])
-    assert alone.membership == Membership.UNKNOWN
+    assert alone.membership == MemberListSource.UNKNOWN
     assert "cannot connect" in alone.unknown[0]
 
 
@@ -148,7 +148,7 @@ def test_container_health_needs_no_request_and_no_secret(node):
         Task("b", "10.0.0.2", Colour.BLUE, True, healthy=("app",)),
     ]
     view = client(node, unreadable, ready_container="probe").observe_tasks(tasks)
-    assert [bool(one.complaint) for one in view.reports.values()] == [False, True]
+    assert [bool(one.unhealthy_reason) for one in view.reports.values()] == [False, True]
     assert node.asked == []
 
 
@@ -348,7 +348,7 @@ def test_a_node_that_may_need_a_handover_is_kept_if_the_leader_check_gets_no_res
     nodes = client(node, ready="/ready", leader="/dropped", handover="POST /empty")
     report = nodes.observe([node.address]).reports[node.address]
     assert report.needed.startswith("may be the leader: GET /dropped")
-    assert not report.complaint
+    assert not report.unhealthy_reason
 
 
 def test_a_refused_handover_has_the_servers_reason(node):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.servers.declared.questions import Question
+from quorumshift.servers.declared.http_checks import HttpCheck
 
 
 @pytest.mark.parametrize(
@@ -21,4 +21,4 @@ from quorumshift.servers.declared.questions import Question
     ],
 )
 def test_a_question_is_split_where_its_values_begin(text, path, pointer, values):
-    assert Question.parse(text) == Question(path, pointer, tuple(values))
+    assert HttpCheck.parse(text) == HttpCheck(path, pointer, tuple(values))

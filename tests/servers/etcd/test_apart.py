@@ -17,10 +17,10 @@ from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
-    Report,
     Task,
     quorum,
 )
@@ -32,7 +32,7 @@ from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.view import EtcdStatus
-from quorumshift.servers.statuses import NoStatus
+from quorumshift.servers.statuses import UnreachableReason
 from quorumshift.usecases.handover import _list_members_to_contact
 
 pytestmark = pytest.mark.extended
@@ -63,15 +63,15 @@ class Told(EtcdNodes):
     def __repr__(self) -> str:
         return f"Told({list(self.nodes.values())}, {self.listed!r})"
 
-    def ask(self, address: str) -> EtcdStatus | NoStatus:
+    def ask(self, address: str) -> EtcdStatus | UnreachableReason:
         node = self.nodes[address]
         if not node.answers:
-            return NoStatus(f"{address}: no answer")
+            return UnreachableReason(f"{address}: no answer")
         members = self.members_of(node.cluster)
         voters = [m.raft_id for m in members if m.role is RaftRole.VOTER]
         up = [v for v in voters if self.nodes[v.split("@")[1]].answers]
         leader = up[0] if len(up) >= quorum(len(voters)) else None
-        report = Report(f"{node.cluster}@{address}", 7, leader, 9, 9, learns=node.learns)
+        report = MemberStatus(f"{node.cluster}@{address}", 7, leader, 9, 9, learns=node.learns)
         refusal = "invalid auth token" if node.refuses else ""
         told = None if node.learns else members
         return EtcdStatus(address, node.cluster, report, told, "3.5.1", refusal)
@@ -94,7 +94,7 @@ class Told(EtcdNodes):
         self, address: str, seconds: float, linearizable: bool
     ) -> tuple[RaftMember, ...] | None:
         said = self.ask(address)
-        if isinstance(said, NoStatus) or (linearizable and said.report.leader is None):
+        if isinstance(said, UnreachableReason) or (linearizable and said.report.leader is None):
             return None
         return self.members_of(said.cluster)
 
@@ -163,7 +163,7 @@ def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
     )
     for colour in (Colour.BLUE, Colour.GREEN):
         assert apart.isdisjoint(goal_for(seen, colour).voters)
-    if possible and seen.membership is Membership.CONFIRMED:
+    if possible and seen.membership is MemberListSource.CONFIRMED:
         ours = told.members_of(possible.pop())
         voters = {m.raft_id for m in ours if m.role is RaftRole.VOTER}
         assert {node.raft_id for node in seen.voters} == voters
@@ -174,7 +174,7 @@ BLUE = [Etcd(at, "1", Colour.BLUE) for at in ADDRESSES[:3]]
 
 def test_a_lone_green_node_is_set_aside_and_blue_is_seen_as_it_is() -> None:
     seen = look(Told([*BLUE, Etcd("10.0.0.4", "2", Colour.GREEN)], listed="10.0.0.4"))
-    assert (seen.unknown, seen.membership) == ((), Membership.CONFIRMED)
+    assert (seen.unknown, seen.membership) == ((), MemberListSource.CONFIRMED)
     (alone,) = (node for node in seen.nodes if node.other_cluster)
     assert (alone.address, alone.role, alone.report) == ("10.0.0.4", RaftRole.LEARNER, None)
     assert alone.other_cluster.startswith("formed a separate cluster")
@@ -199,7 +199,7 @@ def test_one_voter_that_refuses_our_user_counts_as_silent() -> None:
     """etcd 3.5.0 to 3.5.4 do so after a snapshot; the others can be worked with."""
     *others, last = (Etcd(at, "1", Colour.BLUE) for at in ADDRESSES[:3])
     view = Told([*others, replace(last, refuses=True)]).observe(ADDRESSES[:3])
-    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     assert set(view.reports) == set(ADDRESSES[:2])
     everybody = [replace(one, refuses=True) for one in (*others, last)]
     assert "authentication is enabled" in Told(everybody).observe(ADDRESSES[:3]).unsupported[0]

@@ -6,7 +6,7 @@ import contextlib
 import pytest
 
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.copies import Agreement
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.servers.etcd import copies
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft

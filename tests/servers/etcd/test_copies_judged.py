@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.adapters.http import JsonResponse
-from quorumshift.domain.cluster.copies import Agreement
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.servers.etcd.copies import EtcdCopies
 
 

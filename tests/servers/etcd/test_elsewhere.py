@@ -12,7 +12,7 @@ import pytest
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.ports.tasks import Roster
@@ -83,7 +83,7 @@ def test_a_read_replica_outlasts_a_handover(tmp_path: Path, takes: str, end: Col
         persist(etcd, lambda: raft.admit(replica, etcd.voters))
         etcd.boot(replica)
         until(etcd, "its answer", lambda: replica in raft.observe(etcd.addresses()).reports)
-        service = Service(etcd, etcd.voters, green, Progress.RUNNING)
+        service = Service(etcd, etcd.voters, green, DeploymentStatus.RUNNING)
         planned = service.run(Colour.GREEN)
 
         assert (planned.decision, planned.goal) == (IterationDecision.DONE, end)

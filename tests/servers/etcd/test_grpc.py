@@ -12,7 +12,7 @@ import pytest
 
 from awsstage.core.block import take_block
 from quorumshift.adapters.access import Access, NodeCredentials
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.wiring import Wiring
@@ -35,7 +35,9 @@ def over_grpc(known: NodeCredentials) -> EtcdClient:
 def test_an_etcd_without_its_gateway(tmp_path: Path) -> None:
     raft = Wiring(replace(SETTINGS, raft_grpc=True), mock.Mock()).raft
     with one_etcd(tmp_path / "etcd", enable_grpc_gateway="false") as bench:
-        until(bench, "it", lambda: raft.observe(bench.voters).membership is Membership.CONFIRMED)
+        until(
+            bench, "it", lambda: raft.observe(bench.voters).membership is MemberListSource.CONFIRMED
+        )
         (limit,) = bench.control.observe(bench.voters).unsupported
     assert limit.startswith("etcd's JSON gateway is not enabled")
     assert limit.endswith(ADVICE)
@@ -53,7 +55,7 @@ def test_a_certificate_that_names_the_user(secured_etcd: EtcdBench) -> None:
     for address in lost:
         bench.crash(address)
     view = EtcdRaft(over_grpc(known), 3).observe(bench.voters)
-    assert (view.membership, list(view.reports)) == (Membership.LOCAL, [left])
+    assert (view.membership, list(view.reports)) == (MemberListSource.LOCAL, [left])
 
 
 def test_a_certificate_that_names_a_reader_is_refused(tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     RaftRole,
     RaftView,
     Task,
@@ -78,7 +78,7 @@ def test_a_cluster_whose_space_is_used_up_is_no_healthy_one(tmp_path: Path) -> N
         )
         seen = joined(bench.control.observe(bench.voters), *bench.voters)
 
-    assert seen.membership is Membership.CONFIRMED
+    assert seen.membership is MemberListSource.CONFIRMED
     for verdict in (assess(seen, POLICY), termination_guard(seen, Colour.GREEN, POLICY)):
         assert verdict.decision is Decision.ABORT
         assert "is rejecting some writes: alarm NOSPACE of member" in verdict.sentence
@@ -168,10 +168,10 @@ def test_a_real_server_is_judged_by_the_version_that_it_tells(tmp_path: Path, gr
         view = EtcdRaft(EtcdClient(CLIENT, grpc=grpc), timeout=30).observe(bench.voters)
     verdict = assess(joined(view, *bench.voters), POLICY)
     if version.startswith("3.4."):
-        assert (view.membership, verdict.decision) == (Membership.LOCAL, Decision.ABORT)
+        assert (view.membership, verdict.decision) == (MemberListSource.LOCAL, Decision.ABORT)
         assert f"older than 3.5: {bench.voters[0]} ({version})" in verdict.sentence
     else:
-        assert (view.membership, verdict.decision) == (Membership.CONFIRMED, Decision.PROCEED)
+        assert (view.membership, verdict.decision) == (MemberListSource.CONFIRMED, Decision.PROCEED)
 
 
 STATUS = {
@@ -204,7 +204,7 @@ def told(peer_urls: str, **fields: object) -> Iterator[tuple[str, RaftView]]:
 @pytest.mark.parametrize("version", ["3.4.23", "2.3.8", "", "?", "3"])
 def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> None:
     with told("http://{at}:2380", version=version) as (address, view):
-        assert view.membership is Membership.LOCAL
+        assert view.membership is MemberListSource.LOCAL
         (limit,) = view.unsupported
         assert f"older than 3.5: {address} ({version or 'unknown version'})" in limit
         assert assess(joined(view, address), POLICY).decision is Decision.ABORT
@@ -213,7 +213,7 @@ def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> No
 @pytest.mark.parametrize("version", ["3.5.0", "3.5.21", "3.6.0-rc.1", "3.10.1", "4.0.0"])
 def test_a_version_that_asks_the_others_confirms(version: str) -> None:
     with told("http://{at}:2380", version=version) as (_, view):
-        assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+        assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
 
 
 @pytest.mark.parametrize(
@@ -238,7 +238,7 @@ def test_what_a_status_says_is_wrong_is_read(errors: list[str], alarms: tuple[st
 def test_a_voter_that_takes_itself_for_a_learner_does_not_count_yet() -> None:
     with told("http://{at}:2380", isLearner=True) as (address, view):
         assert view.reports[address].learns
-        assert view.membership is Membership.UNKNOWN  # nobody is asked who may not tell
+        assert view.membership is MemberListSource.UNKNOWN  # nobody is asked who may not tell
 
 
 def test_members_that_are_listed_by_name_are_found_where_they_answer() -> None:

@@ -23,7 +23,7 @@ from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
     RaftRole,
     Task,
 )
@@ -120,7 +120,7 @@ def test_what_is_not_etcd_is_not_answered(
     with listening(address, talk):
         view = raft.observe([address])
 
-        assert (view.members, view.membership, view.reports) == ((), Membership.UNKNOWN, {})
+        assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
         assert len(view.unknown) == 1
         assert address in view.unknown[0]
         assert waits[address] < 3.0  # what drips would take an hour, and silence for ever
@@ -202,7 +202,7 @@ def test_a_node_that_does_not_answer_costs_one_deadline(
         view = raft.observe([*frozen, *etcd.voters])
         took = time.monotonic() - began
 
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert set(view.reports) == set(etcd.voters)
     assert took >= 1.0
     assert max(waits[address] for address in frozen) <= 1.0
@@ -214,7 +214,7 @@ def test_a_frozen_voter_is_not_heard_and_does_not_keep_us_from_the_others(etcd: 
     members = ids(etcd.control.observe(etcd.voters))
     etcd.freeze(frozen)
     deadline = time.monotonic() + 60
-    while (view := etcd.control.observe(etcd.voters)).membership is not Membership.CONFIRMED:
+    while (view := etcd.control.observe(etcd.voters)).membership is not MemberListSource.CONFIRMED:
         assert time.monotonic() < deadline, view.unknown  # it may have led: an election first
     assert set(view.reports) == set(rest)
     assert ids(view) == members
@@ -245,7 +245,7 @@ def test_two_clusters_are_not_taken_for_one(tmp_path: Path) -> None:
             ones.append(bench.voters[0])
         view = EtcdRaft(timeout=PATIENT).observe(ones)
 
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert view.members == ()
     assert "different Raft clusters" in view.unknown[0]
     assert all(address in view.unknown[0] for address in ones)

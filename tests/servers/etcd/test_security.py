@@ -17,7 +17,7 @@ from quorumshift.adapters import http as json_http
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.connection import NoReply
-from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -137,14 +137,14 @@ def test_without_a_quorum_no_node_waits_for_the_sign_in_at_another(
         known = credentials(bench, **ROOT_USER)
         client = EtcdClient(CLIENT, Access(lambda: known, tls=True))
         view = EtcdRaft(client, timeout=5).observe(bench.voters)
-    assert view.membership is not Membership.CONFIRMED
+    assert view.membership is not MemberListSource.CONFIRMED
     assert view.unsupported == ()
 
 
 @pytest.mark.slow
 def test_a_plain_etcd_is_said_not_to_speak_tls(etcd: EtcdBench) -> None:
     view = EtcdRaft(EtcdClient(CLIENT, Access(tls=True))).observe(etcd.voters)
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert "port 2379 closed the connection and may not be using TLS" in view.unknown[0]
 
 
@@ -158,7 +158,7 @@ def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> N
     api = Api("secretsmanager", get_secret_value={"SecretString": json.dumps(secret)})
     settings = replace(SETTINGS, raft_tls="verify-full", raft_secret="etcd")
     raft = Wiring(settings, lambda _: Client(lambda: api)).raft
-    assert raft.observe(bench.voters).membership is Membership.CONFIRMED
+    assert raft.observe(bench.voters).membership is MemberListSource.CONFIRMED
     persist(bench, lambda: raft.admit(bench.spare(0), bench.voters))
     assert standings(raft.observe(bench.voters))[bench.spare(0)] is RaftRole.LEARNER
     stages = [one.get("VersionStage") for one in api.asked("get_secret_value")]
@@ -225,5 +225,5 @@ def test_the_secrets_previous_version_works_until_the_nodes_are_rotated(secured_
     new = replace(old, ca=trustme.CA().cert_pem.bytes().decode(), password="hunter2")
     assert seen_by(secured_etcd, new).unsupported
     view = seen_by(secured_etcd, replace(new, previous=old))
-    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     assert len(view.reports) == len(secured_etcd.voters)

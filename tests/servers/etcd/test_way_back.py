@@ -10,7 +10,7 @@ import pytest
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
@@ -37,7 +37,7 @@ class Service:
         etcd: EtcdBench,
         blue: Sequence[str],
         green: Sequence[str],
-        progress: Progress = Progress.STOPPED,
+        progress: DeploymentStatus = DeploymentStatus.STOPPED,
         founder: str = "",
     ) -> None:
         self.etcd = etcd
@@ -144,7 +144,7 @@ def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
 def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: EtcdBench) -> None:
     """It is admitted before anybody can tell, and its place is another one's then."""
     founder, *others = (etcd.spare(number) for number in range(4))
-    service = Service(etcd, etcd.voters, (founder, *others), Progress.RUNNING, founder)
+    service = Service(etcd, etcd.voters, (founder, *others), DeploymentStatus.RUNNING, founder)
     planned = service.run(Colour.GREEN)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.voters() == set(others)
@@ -156,7 +156,10 @@ def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: Etcd
 def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(etcd: EtcdBench) -> None:
     """Green has all votes, two of them locked. After one more step no function runs any more."""
     lost, kept, _ = etcd.voters
-    service, dialect = Service(etcd, (), etcd.voters, Progress.RUNNING), etcd.control.dialect
+    service, dialect = (
+        Service(etcd, (), etcd.voters, DeploymentStatus.RUNNING),
+        etcd.control.dialect,
+    )
     service.lock((lost, kept), POLICY.lock_minutes)
     look = service.handover.observe("d-1")
     while look.cluster.membership_unknown:

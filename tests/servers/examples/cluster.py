@@ -15,7 +15,7 @@ from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import JsonResponse, post
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
 from tests.servers.bench import leader, until
@@ -51,7 +51,9 @@ class ExampleBench(abc.ABC):
             view = self.control.observe(self.voters)
             applied = [one.applied_index for one in view.reports.values()]
             same = len(applied) == SIZE and len(set(applied)) == 1
-            return same and view.membership is Membership.CONFIRMED and leader(view) is not None
+            return (
+                same and view.membership is MemberListSource.CONFIRMED and leader(view) is not None
+            )
 
         until(self, "a leader", agree)
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from tests.servers.bench import ids, persist, standings, until
@@ -40,7 +40,7 @@ def test_a_node_that_gets_a_snapshot_knows_its_cluster(bench: ExampleBench) -> N
     until(bench, "its lead", lambda: bench.ask(new, "GET", STATUS).body["leader"] == learner)
     assert bench.read("key-0", new) == "1"
     view = control.observe([*via, new])
-    assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.CONFIRMED, ())
 
 
 def test_every_answer_is_as_the_contract_has_it(bench: ExampleBench) -> None:

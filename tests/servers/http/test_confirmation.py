@@ -9,9 +9,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.http.control import NOT_TOLD, HttpRaft, HttpStatus, read_status
-from quorumshift.servers.statuses import NoStatus
+from quorumshift.servers.statuses import UnreachableReason
 from tests.servers.http.histories import History, Member
 
 pytestmark = pytest.mark.extended
@@ -37,15 +37,17 @@ class Told(HttpRaft):
     def is_committed(self, member: Member) -> bool:
         return member.config_index() <= member.committed
 
-    def _ask_all(self, addresses: Sequence[str], seconds: float) -> list[HttpStatus | NoStatus]:
+    def _ask_all(
+        self, addresses: Sequence[str], seconds: float
+    ) -> list[HttpStatus | UnreachableReason]:
         return [self._status(one, seconds) for one in addresses]
 
-    def _status(self, address: str, seconds: float) -> HttpStatus | NoStatus:
+    def _status(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
         if self.passes:
             for _ in range(self.history.chance.randrange(12)):
                 self.history.step()
             if self.history.chance.random() < SILENT:
-                return NoStatus(f"{address}: no answer")
+                return UnreachableReason(f"{address}: no answer")
         name = NAMES[address]
         member = self.history.members[name]
         config = member.config()
@@ -84,7 +86,7 @@ def confirmed(seed: int) -> int:
             history.step()
         told = Told(history)
         view = told.observe(history.chance.sample([*NAMES], history.chance.randint(1, len(NAMES))))
-        if view.membership is Membership.CONFIRMED:
+        if view.membership is MemberListSource.CONFIRMED:
             count += 1
             members = frozenset(one.raft_id for one in view.members)
             assert members in told.when_led, (seed, members, told.when_led)
@@ -108,9 +110,9 @@ def test_a_leader_that_the_others_have_left_confirms_nothing(term: int) -> None:
         member.log, member.committed = [*old.log, (term, None), (term, left)], 4
     history.members["b"].leads, history.alone = True, "a"
     told = Told(history, passes=False)
-    assert told.observe([WHERE["a"]]).membership is Membership.LOCAL
+    assert told.observe([WHERE["a"]]).membership is MemberListSource.LOCAL
     seen = told.observe([WHERE[one] for one in "abc"])
-    assert seen.membership is Membership.CONFIRMED
+    assert seen.membership is MemberListSource.CONFIRMED
     assert {one.raft_id for one in seen.members} == left
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from awsstage.core.block import take_block
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.http.config import AdminApi
 from quorumshift.servers.http.control import HttpRaft
@@ -115,12 +115,12 @@ def test_static_members_are_confirmed_by_a_quorum_and_never_changed(
         replace(SETTINGS, dialect="http", raft_port=PORT, raft_http=table, membership="static")
     )
     view = raft.observe(nodes.at)
-    assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.CONFIRMED, ())
     with pytest.raises(ChangeRefused, match="read-only"):
         raft.remove(view.members[1].raft_id, nodes.at)
     assert nodes.sent == []
     del nodes.says[nodes.at[1]], nodes.says[nodes.at[2]]
-    assert raft.observe(nodes.at).membership is Membership.LOCAL
+    assert raft.observe(nodes.at).membership is MemberListSource.LOCAL
 
 
 @pytest.mark.parametrize("lost", [1, 4])
@@ -158,7 +158,7 @@ def test_only_a_committed_list_counts(
     nodes: Nodes, state: dict[str, Any], told: Any, counts: bool
 ) -> None:
     state["config"]["index"] = told
-    assert (mapped().observe(nodes.at).membership is Membership.CONFIRMED) is counts
+    assert (mapped().observe(nodes.at).membership is MemberListSource.CONFIRMED) is counts
 
 
 def test_voters_that_forward_the_question_confirm_nothing(
@@ -166,7 +166,7 @@ def test_voters_that_forward_the_question_confirm_nothing(
 ) -> None:
     state["config"]["peers"][1]["voter"] = True
     nodes.says[nodes.at[1]] = {STATE: state}
-    assert mapped().observe(nodes.at).membership is Membership.LOCAL
+    assert mapped().observe(nodes.at).membership is MemberListSource.LOCAL
 
 
 @pytest.mark.usefixtures("state")

@@ -12,7 +12,7 @@ from awsstage.core.block import take_block
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
-from quorumshift.domain.cluster.observation import Colour, Membership, RaftView, Task
+from quorumshift.domain.cluster.observation import Colour, MemberListSource, RaftView, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.http.control import HttpRaft
@@ -80,20 +80,20 @@ def test_a_leader_that_would_remove_itself_is_not_asked(start: Start) -> None:
 def test_a_founder_is_set_aside(start: Start) -> None:
     """Its term is higher, and it is the quorum of its own cluster."""
     view, where = confirmed(start, status(4, "4", cluster="another", term=9))
-    assert (view.membership, voters(view)) == (Membership.CONFIRMED, set("123"))
+    assert (view.membership, voters(view)) == (MemberListSource.CONFIRMED, set("123"))
     assert list(view.other_cluster) == [where[3]]
 
 
 def test_a_removed_node_that_campaigns_is_in_nobodys_way(start: Start) -> None:
     view, _ = confirmed(start, status(4, "1234", term=90, leader=None))
-    assert (view.membership, voters(view)) == (Membership.CONFIRMED, set("123"))
+    assert (view.membership, voters(view)) == (MemberListSource.CONFIRMED, set("123"))
 
 
 def test_a_node_that_waits_has_no_cluster_yet(start: Start) -> None:
     waits = {**status(4, "1"), "members": [], "leader": None, "term": 0}
     del waits["cluster"]
     view, where = confirmed(start, waits)
-    assert view.membership == Membership.CONFIRMED
+    assert view.membership == MemberListSource.CONFIRMED
     assert where[3] not in view.reports
 
 
@@ -111,14 +111,14 @@ def test_a_node_that_waits_has_no_cluster_yet(start: Start) -> None:
 )
 def test_nonsense_of_one_node_costs_its_answer_alone(start: Start, said: Any) -> None:
     view, where = confirmed(start, said)
-    assert view.membership == Membership.CONFIRMED
+    assert view.membership == MemberListSource.CONFIRMED
     assert where[3] not in view.reports
 
 
 def test_who_does_not_know_us_says_so_without_json(start: Start) -> None:
     where = [start(one, (401, None)) for one in (1, 2, 3)]
     view = HttpRaft(PORT, timeout=PATIENCE).observe(where)
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert "Check the token in raft.secret" in view.unsupported[0]
     with pytest.raises(ChangeRefused, match="Check the token"):
         HttpRaft(PORT, timeout=PATIENCE).remove("1", where)

@@ -204,7 +204,9 @@ class RealCluster:
 
 def list_releasable(view):
     """Return the addresses of the nodes that are ready and may stop."""
-    return [at for at, report in view.reports.items() if not (report.complaint or report.needed)]
+    return [
+        at for at, report in view.reports.items() if not (report.unhealthy_reason or report.needed)
+    ]
 
 
 def is_whole(view):

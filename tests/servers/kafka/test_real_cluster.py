@@ -8,7 +8,7 @@ import trustme
 from awsstage.core.block import take_block
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.kafka import KIND
 from quorumshift.servers.kafka.client import KafkaClient
 from quorumshift.servers.kafka.config import KafkaOptions
@@ -61,14 +61,14 @@ def test_the_previous_password_is_used_during_a_rotation(cluster):
 )
 def test_wrong_credentials_are_explained_and_release_nothing(cluster, mistake, error):
     view = cluster.observe(cluster.connect(**mistake))
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert error in view.unknown[0]
     assert "hunter2" not in str(view)
 
 
 def test_a_certificate_from_another_ca_is_rejected(cluster):
     view = cluster.observe(cluster.connect(ca=trustme.CA().cert_pem.bytes().decode()))
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert "certificate is not trusted" in view.unknown[0]
 
 
@@ -84,7 +84,7 @@ def test_a_certificate_from_another_ca_is_rejected(cluster):
 def test_a_missing_permission_is_named_and_releases_nothing(cluster, user, error):
     with record(user, cluster.addresses):
         view = cluster.observe(cluster.connect(user))
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert error in view.unknown[0]
 
 

@@ -6,7 +6,7 @@ from kafka.protocol.metadata import MetadataResponse
 
 from quorumshift.adapters.access import Access
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Colour, Membership, Task
+from quorumshift.domain.cluster.observation import Colour, MemberListSource, Task
 from quorumshift.servers.kafka import KIND
 from quorumshift.servers.kafka.client import KafkaClient
 from quorumshift.servers.kafka.config import KafkaOptions
@@ -30,7 +30,9 @@ def observe(responses, volumes=("/proc/self/cwd",), new=()):
 
 
 def releasable(view):
-    return [at for at, report in view.reports.items() if not (report.complaint or report.needed)]
+    return [
+        at for at, report in view.reports.items() if not (report.unhealthy_reason or report.needed)
+    ]
 
 
 def edit(responses, address, kind, change):
@@ -82,7 +84,7 @@ def test_no_controller_may_stop_while_another_is_down():
 def test_no_node_is_ready_without_a_quorum():
     view = observe(load("no_quorum"))
     assert releasable(view) == []
-    assert "no active controller" in view.reports[TWO].complaint
+    assert "no active controller" in view.reports[TWO].unhealthy_reason
 
 
 @pytest.mark.parametrize(
@@ -90,7 +92,7 @@ def test_no_node_is_ready_without_a_quorum():
 )
 def test_a_missing_permission_makes_the_cluster_unknown(user):
     view = observe(load(user))
-    assert view.membership is Membership.UNKNOWN
+    assert view.membership is MemberListSource.UNKNOWN
     assert "lacks the Describe" in view.unknown[0]
 
 
@@ -132,7 +134,7 @@ def test_an_unreadable_min_insync_replicas_is_not_replaced_by_a_default():
         edit(responses, address, DescribeConfigsResponse, hide_minimum)
     view = observe(responses)
     for address in (TWO, THREE, FOUR):
-        assert "didn't return min.insync.replicas" in view.reports[address].complaint
+        assert "didn't return min.insync.replicas" in view.reports[address].unhealthy_reason
 
 
 def test_a_controller_that_leads_a_quorum_of_its_own_is_not_believed():
@@ -151,7 +153,7 @@ def test_a_controller_that_leads_a_quorum_of_its_own_is_not_believed():
 def test_a_broker_of_another_cluster_is_not_ready():
     responses = load("healthy")
     edit(responses, FOUR, MetadataResponse, lambda found: setattr(found, "cluster_id", "other"))
-    assert "its cluster ID is other" in observe(responses).reports[FOUR].complaint
+    assert "its cluster ID is other" in observe(responses).reports[FOUR].unhealthy_reason
 
 
 @pytest.mark.parametrize(
@@ -197,4 +199,4 @@ def test_a_replacement_must_accept_connections_at_its_advertised_address(closed,
         edit(responses, address, MetadataResponse, advertise)
     view = observe(responses, new=new)
     assert releasable(view) == ([ONE, TWO, THREE] if fails else ADDRESSES)
-    assert ("advertises 127.0.0.4:29092" in view.reports[FOUR].complaint) == fails
+    assert ("advertises 127.0.0.4:29092" in view.reports[FOUR].unhealthy_reason) == fails

@@ -48,7 +48,7 @@ def needed(found):
 
 
 def unready(found):
-    return [int(address) for address, report in found.reports.items() if report.complaint]
+    return [int(address) for address, report in found.reports.items() if report.unhealthy_reason]
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ import pytest
 from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
 from quorumshift.adapters.access import Access, NodeCredentials, context
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.nats.client import MOVE, REMOVE, STEP_DOWN, NatsClient
 from quorumshift.servers.nats.control import NatsRaft
 from tests.servers.bench import ids, leader, persist, until
@@ -123,9 +123,13 @@ class NatsBench:
 
         def whole():
             seen[:] = [view := self.view()]
-            well = not view.incomplete and not any(r.complaint for r in view.reports.values())
+            well = not view.incomplete and not any(
+                r.unhealthy_reason for r in view.reports.values()
+            )
             counts = len(view.members) == len(view.reports) == members
-            return view.membership is Membership.CONFIRMED and counts and well and leader(view)
+            return (
+                view.membership is MemberListSource.CONFIRMED and counts and well and leader(view)
+            )
 
         try:
             until(self, "a whole cluster", whole)

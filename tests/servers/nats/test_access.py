@@ -10,7 +10,7 @@ import pytest
 from awsstage.core.block import take_block
 from quorumshift.adapters.access import Access
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.nats.client import NatsClient
 from quorumshift.servers.nats.control import NatsRaft
@@ -49,7 +49,7 @@ def test_what_is_wrong_with_user_or_certificates_is_said(start, release):
         rotating = adapter(known).observe(bench.voters)
         assert (rotating.unsupported, len(rotating.reports)) == ((), len(bench.voters))
     after = adapter(replace(good, username="reader"), managed=False).observe(bench.voters)
-    assert after.membership is Membership.CONFIRMED
+    assert after.membership is MemberListSource.CONFIRMED
     assert (leader(after), ids(after)) == (leader(before), ids(before))  # the probes did nothing
 
 
@@ -92,7 +92,7 @@ def test_a_stranger_is_unreachable(greeting):
     raft = NatsRaft(NatsClient(strangers.PORT, Access(), 0.3, 0.3), 250, managed=True)
     with block.lock, strangers.listening(block.task(0), talk):
         view = raft.observe([block.task(0)])
-    assert (view.membership, view.reports) == (Membership.UNKNOWN, {})
+    assert (view.membership, view.reports) == (MemberListSource.UNKNOWN, {})
     assert block.task(0) in view.unknown[0]
 
 

@@ -8,8 +8,8 @@ import signal
 
 import pytest
 
-from quorumshift.domain.cluster.copies import Agreement
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.nats.client import REMOVE, NoAnswerError
 from tests.servers import test_contract as contract
@@ -112,7 +112,7 @@ def test_an_uncommitted_list_is_not_confirmed(start, release):
     with contextlib.suppress(NoAnswerError):  # newer servers answer when it is committed
         bench.client.request(at, {REMOVE: {"peer_id": ids(view)[one]}})
     seen = bench.control.observe([at])
-    assert (set(ids(seen)), seen.membership) == ({at, two}, Membership.LOCAL)
+    assert (set(ids(seen)), seen.membership) == ({at, two}, MemberListSource.LOCAL)
     with pytest.raises(Transient, match="a quorum did not confirm"):
         bench.control.remove(ids(view)[two], [at])
 
@@ -123,4 +123,6 @@ def test_a_version_to_which_no_stream_can_move_is_unhealthy(start):
     bench.wait_whole()
     bench.boot(new := bench.spare(0), binary("sid"))
     until(bench, "its report", lambda: new in bench.view().reports)
-    assert "Deploy 2.14.7 or a later patch release first" in bench.view().reports[new].complaint
+    assert (
+        "Deploy 2.14.7 or a later patch release first" in bench.view().reports[new].unhealthy_reason
+    )

@@ -8,7 +8,7 @@ import pytest
 from quorumshift import starter
 from quorumshift.config import load
 from quorumshift.doctor.checks import Checklist, CheckState
-from quorumshift.doctor.queries import Fact
+from quorumshift.doctor.queries import QueryResult
 from quorumshift.doctor.service import Container, Definition, read_definition
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.nats.doctor import check_containers
@@ -58,5 +58,5 @@ def test_the_doctor_finds_the_traps_of_a_revision(file, health, command, fails):
     described = {"command": command.split(), "portMappings": [{"containerPort": 4222}]}
     definition = Definition("", (container,), "", "", "", {"containerDefinitions": [described]})
     checks, expected = Checklist("voters"), replace(EXPECTED, configuration=load(file))
-    check_containers.judge(checks, expected, {read_definition: Fact(definition)}, None)
+    check_containers.judge(checks, expected, {read_definition: QueryResult(definition)}, None)
     assert [one.name for one in checks.group().checks if one.state is CheckState.FAIL] == fails

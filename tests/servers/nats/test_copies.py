@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.copies import Agreement
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.nats.client import MOVE
 from quorumshift.servers.nats.copies import Samples

@@ -9,8 +9,8 @@ import socket
 import pytest
 
 from quorumshift.adapters.access import Access
-from quorumshift.domain.cluster.copies import Agreement
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.servers.nats.client import NatsClient
 from quorumshift.servers.nats.control import NatsRaft
 from tests.servers.bench import until
@@ -68,7 +68,7 @@ def said(bench, raft, words):
 )
 def test_an_option_that_shuts_us_out_is_named(start, options, name):
     bench = start(options=lambda _: options, secured="tls" in options)
-    assert said(bench, bench.control, name).membership is Membership.UNKNOWN
+    assert said(bench, bench.control, name).membership is MemberListSource.UNKNOWN
 
 
 def test_a_server_with_too_many_clients_names_its_limit(start):

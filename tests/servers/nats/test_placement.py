@@ -157,8 +157,10 @@ def test_a_server_that_restarts_with_too_low_a_limit_has_no_room(start):
     bench.options = lambda _: {"jetstream": {"max_file_store": 1 << 20}}
     bench.crash(at := bench.voters[0], signal.SIGTERM)
     bench.boot(at)
-    until(bench, "its report", lambda: (own := bench.view().reports.get(at)) and own.no_room)
-    assert "max_file_store limit of 1,048,576" in bench.view().reports[at].no_room
+    until(
+        bench, "its report", lambda: (own := bench.view().reports.get(at)) and own.no_space_reason
+    )
+    assert "max_file_store limit of 1,048,576" in bench.view().reports[at].no_space_reason
 
 
 @pytest.mark.slow

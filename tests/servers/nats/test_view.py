@@ -5,14 +5,14 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.data_loss import protect_data
-from quorumshift.domain.cluster.observation import Colour, Membership, Task
+from quorumshift.domain.cluster.observation import Colour, MemberListSource, Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
 from quorumshift.servers.nats import KIND
 from quorumshift.servers.nats.replies import Peer, Progress, Replica, Room, Server, raft_id_of
 from quorumshift.servers.nats.view import view_of
-from quorumshift.servers.statuses import NoStatus
+from quorumshift.servers.statuses import UnreachableReason
 
-SILENT = NoStatus("no answer")
+SILENT = UnreachableReason("no answer")
 
 
 def peer(name, **changes):
@@ -44,12 +44,12 @@ def led(*peers, **changes):
 @pytest.mark.parametrize(
     ("changes", "membership"),
     [
-        ({"c": SILENT}, Membership.CONFIRMED),
-        ({"c": {"leader": "c"}}, Membership.CONFIRMED),
-        ({"a": SILENT}, Membership.UNKNOWN),
-        ({"b": SILENT, "c": {"leader": ""}}, Membership.LOCAL),
-        ({"a": {"peers": (B,), "size": 2}}, Membership.LOCAL),
-        ({"a": {"peers": (B, C, peer("d"))}}, Membership.LOCAL),
+        ({"c": SILENT}, MemberListSource.CONFIRMED),
+        ({"c": {"leader": "c"}}, MemberListSource.CONFIRMED),
+        ({"a": SILENT}, MemberListSource.UNKNOWN),
+        ({"b": SILENT, "c": {"leader": ""}}, MemberListSource.LOCAL),
+        ({"a": {"peers": (B,), "size": 2}}, MemberListSource.LOCAL),
+        ({"a": {"peers": (B, C, peer("d"))}}, MemberListSource.LOCAL),
     ],
 )
 def test_a_majority_must_name_the_leader_and_count_as_it_does(changes, membership):
@@ -118,7 +118,9 @@ def test_a_sole_copy_is_what_a_restart_would_lose(managed, held, temporary, lost
 @pytest.mark.parametrize(("full", "named"), [("c", ["10.0.0.3"]), ("bc", [])])
 def test_a_full_server_has_no_room_unless_most_are_full(full, named):
     seen = view(**{name: {"room": {False: Room(100, 101)}} for name in full})
-    assert [at for at, one in seen.reports.items() if "max_file_store" in one.no_room] == named
+    assert [
+        at for at, one in seen.reports.items() if "max_file_store" in one.no_space_reason
+    ] == named
 
 
 @pytest.mark.parametrize(
@@ -187,6 +189,6 @@ def test_the_only_copy_stays_if_the_next_revision_moves_the_store(stream, direct
 def test_a_replacement_that_left_its_volume_fails_and_its_empty_streams_are_not_moved():
     misplaced = {"store_dir": "/ephemeral", "temporary": True, "replicas": (LOG,)}
     report = protect(misplaced, unproven=True)
-    assert "stores its data in /ephemeral" in report.complaint
+    assert "stores its data in /ephemeral" in report.unhealthy_reason
     assert report.sole_copies == ()
     assert protect(misplaced).sole_copies

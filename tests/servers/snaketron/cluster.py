@@ -10,7 +10,12 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
 from awsstage.core.block import take_block
-from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView, Report
+from quorumshift.domain.cluster.observation import (
+    MemberListSource,
+    MemberStatus,
+    RaftRole,
+    RaftView,
+)
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import (
@@ -149,7 +154,7 @@ class RelayBench:
             memory.transfer(request.node_id, via)
 
 
-def _status(address: str, report: Report, view: RaftView) -> pb.RaftStatusResponse:
+def _status(address: str, report: MemberStatus, view: RaftView) -> pb.RaftStatusResponse:
     leads = report.leader == report.raft_id
     return pb.RaftStatusResponse(
         is_leader=leads,
@@ -168,5 +173,5 @@ def _status(address: str, report: Report, view: RaftView) -> pb.RaftStatusRespon
             for one in view.members
             if report.voters is not None
         ],
-        members_confirmed=leads and view.membership is Membership.CONFIRMED,
+        members_confirmed=leads and view.membership is MemberListSource.CONFIRMED,
     )

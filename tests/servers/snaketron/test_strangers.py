@@ -14,7 +14,7 @@ from h2.connection import H2Connection
 from h2.events import StreamEnded
 
 from awsstage.core.block import take_block
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import SnaketronRaft
@@ -156,7 +156,7 @@ def test_a_stranger_is_not_heard_and_is_told_of(
     with listening(address, talk):
         view = raft.observe([address])
 
-        assert (view.members, view.membership, view.reports) == ((), Membership.UNKNOWN, {})
+        assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
         (text,) = view.unknown
         assert address in text
         assert why in text

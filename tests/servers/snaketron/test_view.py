@@ -14,12 +14,12 @@ from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     NodeCapabilities,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -54,7 +54,7 @@ def test_a_cluster_of_the_extension_is_confirmed_by_its_leader(world: World) -> 
     world.serve(3, Script(new("3", "2", [])))
     view = world.raft().observe([world.at(n) for n in (1, 2, 3)])
 
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert view.unknown == ()
     assert view.members == (
         RaftMember("1", world.at(1), VOTER),
@@ -62,13 +62,15 @@ def test_a_cluster_of_the_extension_is_confirmed_by_its_leader(world: World) -> 
         RaftMember("3", world.at(3), LEARNER),
     )
     voters = frozenset("12")
-    assert view.reports[world.at(1)] == Report(
+    assert view.reports[world.at(1)] == MemberStatus(
         "1", 3, "2", 20, 18, voters, NodeCapabilities.FULL, 7
     )
-    assert view.reports[world.at(2)] == Report(
+    assert view.reports[world.at(2)] == MemberStatus(
         "2", 3, "2", 20, 20, voters, NodeCapabilities.FULL, 9
     )
-    assert view.reports[world.at(3)] == Report("3", 3, "2", 20, 20, None, NodeCapabilities.FULL, 0)
+    assert view.reports[world.at(3)] == MemberStatus(
+        "3", 3, "2", 20, 20, None, NodeCapabilities.FULL, 0
+    )
 
 
 def test_the_leader_of_the_last_term_is_believed(world: World) -> None:
@@ -76,7 +78,7 @@ def test_the_leader_of_the_last_term_is_believed(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2, 3), term=3)))
     world.serve(2, Script(new("2", "2", world.members(1, 2, 3, 4), term=4)))
     view = world.raft().observe([world.at(1), world.at(2)])
-    assert (len(view.members), view.membership, view.unknown) == (4, Membership.CONFIRMED, ())
+    assert (len(view.members), view.membership, view.unknown) == (4, MemberListSource.CONFIRMED, ())
 
 
 def test_a_list_that_no_leader_confirmed_is_the_freshest_nodes_own(world: World) -> None:
@@ -85,7 +87,7 @@ def test_a_list_that_no_leader_confirmed_is_the_freshest_nodes_own(world: World)
     world.serve(3, Script(NOT_UP))
     view = world.raft().observe([world.at(n) for n in (1, 2, 3)])
 
-    assert view.membership is Membership.LOCAL
+    assert view.membership is MemberListSource.LOCAL
     assert set(ids(view)) == {world.at(n) for n in (1, 2, 3)}
     assert view.reports[world.at(1)].leader is None
     (why,) = view.unknown
@@ -97,7 +99,7 @@ def test_a_list_that_no_leader_confirmed_is_the_freshest_nodes_own(world: World)
 def test_a_leader_that_is_not_confirmed_is_named(world: World) -> None:
     world.serve(1, Script(new("1", "1", world.members(1, 2), confirmed=False)))
     view = world.raft().observe([world.at(1)])
-    assert view.membership is Membership.LOCAL
+    assert view.membership is MemberListSource.LOCAL
     assert f"the leader {world.at(1)} could not confirm the list" in view.unknown[0]
 
 
@@ -117,17 +119,17 @@ def test_a_cluster_of_the_first_contract_is_pieced_together(world: World) -> Non
     rows = [(str(n), n) for n in (1, 2, 3, 4)]
     view = world.raft(*rows).observe([world.at(2)])  # the others are in the table
 
-    assert (view.membership, view.unknown) == (Membership.INFERRED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.INFERRED, ())
     assert standings(view) == {
         world.at(1): VOTER,
         world.at(2): VOTER,
         world.at(3): VOTER,
         world.at(4): LEARNER,
     }
-    assert view.reports[world.at(1)] == Report(
+    assert view.reports[world.at(1)] == MemberStatus(
         "1", 3, "2", 20, 20, None, NodeCapabilities.LIMITED, None
     )
-    assert view.reports[world.at(2)] == Report(
+    assert view.reports[world.at(2)] == MemberStatus(
         "2", 3, "2", 20, 20, None, NodeCapabilities.LIMITED, None
     )
 
@@ -139,7 +141,7 @@ def test_what_a_pieced_list_cannot_know_is_said(world: World) -> None:
     raft = world.raft(("1", 1), ("3", 3))
     view = raft.observe([world.at(n) for n in (1, 2, 4)])
 
-    assert view.membership is Membership.INFERRED
+    assert view.membership is MemberListSource.INFERRED
     assert ids(view) == {world.at(1): "1"}
     unnamed, silent = view.unknown
     assert f"The Raft ID of {world.at(2)} is unknown" in unnamed
@@ -153,7 +155,7 @@ def test_a_new_node_is_no_member_of_a_pieced_list(world: World) -> None:
     world.serve(4, Script(new("4", "", [], term=0, applied=0, connections=6)))
     raft = world.raft(("1", 1), ("4", 4))
     view = raft.observe([])
-    assert (view.membership, view.unknown) == (Membership.INFERRED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.INFERRED, ())
     assert ids(view) == {world.at(1): "1"}
     assert view.reports[world.at(4)].connections == 6
 
@@ -165,7 +167,7 @@ def test_a_new_node_is_no_member_of_a_pieced_list(world: World) -> None:
 def test_without_a_leader_a_cluster_of_the_first_contract_tells_nothing(world: World) -> None:
     world.serve(1, Script(old()), first=True)
     view = world.raft(("1", 1)).observe([world.at(1)])
-    assert (view.members, view.membership) == ((), Membership.UNKNOWN)
+    assert (view.members, view.membership) == ((), MemberListSource.UNKNOWN)
     assert len(view.unknown) == 1
     assert world.at(1) in view.reports
 
@@ -176,7 +178,7 @@ def test_under_an_old_leader_a_new_nodes_list_is_better_than_a_pieced_one(world:
     world.serve(4, Script(new("4", "1", world.members(1, 2, 3, learners=(4,)))))
     view = world.raft(*[(str(n), n) for n in (1, 2, 4)]).observe([world.at(4)])
 
-    assert (view.membership, view.unknown) == (Membership.INFERRED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.INFERRED, ())
     assert standings(view)[world.at(3)] is VOTER
     assert standings(view)[world.at(4)] is LEARNER
     assert {one.capabilities for one in view.reports.values()} == set(NodeCapabilities)
@@ -188,7 +190,7 @@ def test_under_a_new_leader_old_followers_are_known_by_table_or_list(world: Worl
     world.serve(3, Script(old("1")), first=True)
     view = world.raft(("2", 2)).observe([world.at(n) for n in (1, 2, 3)])
 
-    assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.CONFIRMED, ())
     assert {report.raft_id for report in view.reports.values()} == {"1", "2", "3"}
 
 
@@ -197,7 +199,7 @@ def test_a_row_that_the_node_contradicts_is_a_doubt(world: World) -> None:
     world.serve(2, Script(new("2", "1", world.members(1, 2))))
     view = world.raft(("1", 1), ("7", 2), ("2", 2)).observe([world.at(1), world.at(2)])
 
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     (doubt,) = view.unknown
     assert f"{world.at(2)} as node 7" in doubt
     assert "reports ID 2" in doubt
@@ -244,7 +246,7 @@ def test_a_node_that_was_removed_still_tells_its_connections(world: World) -> No
     world.serve(1, Script(new("1", "1", world.members(1, 2))))
     world.serve(3, Script(new("3", "", [], term=0, connections=5)))
     view = world.raft().observe([world.at(1), world.at(3)])
-    assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.CONFIRMED, ())
     assert view.reports[world.at(3)].connections == 5
 
 
@@ -282,7 +284,7 @@ def test_a_table_that_cannot_be_read_now_is_a_doubt_and_not_the_end(world: World
 
     table.error = Transient("The database does not answer. Look again")
     view = raft.observe([world.at(1)])
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert view.unknown == (
         "Could not read the servers table: The database does not answer. Look again.",
     )
@@ -296,7 +298,7 @@ def test_a_table_that_cannot_be_read_now_is_a_doubt_and_not_the_end(world: World
 
 def test_nobody_to_ask(world: World) -> None:
     view = world.raft().observe([])
-    assert (view.members, view.membership, view.reports) == ((), Membership.UNKNOWN, {})
+    assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
     assert view.unknown == ("There are no node addresses to query.",)
 
 
@@ -323,7 +325,7 @@ def test_nothing_rests_on_a_status_that_makes_no_sense(
             setattr(status, name, value)
     world.serve(1, Script(status))
     view = world.raft().observe([world.at(1)])
-    assert (view.members, view.membership, view.reports) == ((), Membership.UNKNOWN, {})
+    assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
     assert f"{world.at(1)} returned an invalid status" in view.unknown[0]
     assert why in view.unknown[0]
 
@@ -344,7 +346,7 @@ def test_the_silent_cost_one_deadline_however_many_and_however_silent(
         world.serve(number, Script(new(str(number), "1", []), seconds=30))
     with blackhole(world.at(4), world.nodes.port), blackhole(world.at(5), world.nodes.port):
         view = world.raft(timeout=SILENT).observe([world.at(n) for n in range(1, 6)])
-    assert view.membership is Membership.CONFIRMED
+    assert view.membership is MemberListSource.CONFIRMED
     assert set(view.reports) == {world.at(1)}
 
 

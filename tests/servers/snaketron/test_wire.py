@@ -20,11 +20,11 @@ from google.protobuf.message import Message
 from grpc_tools import protoc
 
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     NodeCapabilities,
     RaftMember,
     RaftRole,
-    Report,
 )
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
@@ -179,8 +179,8 @@ def test_an_old_node_of_another_grpc_is_understood(world: World) -> None:
     with contextlib.closing(Bytes(f"{address}:{world.nodes.port}", replies)) as node:
         raft = world.raft(("2", 2), ("17", 3))
         view = raft.observe([address])
-        assert view.membership is Membership.INFERRED
-        report = Report("2", 300, "2", 2**40, 2**64 - 1, None, NodeCapabilities.LIMITED, None)
+        assert view.membership is MemberListSource.INFERRED
+        report = MemberStatus("2", 300, "2", 2**40, 2**64 - 1, None, NodeCapabilities.LIMITED, None)
         assert view.reports == {address: report}
 
         node.asked.clear()
@@ -207,13 +207,13 @@ def test_a_new_node_of_another_grpc_is_understood(world: World) -> None:
     with contextlib.closing(Bytes(f"{address}:{world.nodes.port}", replies)) as node:
         raft = world.raft()
         view = raft.observe([address])
-        assert view.membership is Membership.CONFIRMED
+        assert view.membership is MemberListSource.CONFIRMED
         assert view.members == (
             RaftMember("2", "10.0.0.2", RaftRole.VOTER),
             RaftMember("17", "10.0.0.3", RaftRole.LEARNER),
         )
         voters = frozenset("2")
-        report = Report("2", 300, "2", 2**40, 2**64 - 1, voters, NodeCapabilities.FULL, 128)
+        report = MemberStatus("2", 300, "2", 2**40, 2**64 - 1, voters, NodeCapabilities.FULL, 128)
         assert view.reports == {address: report}
         raft.remove("17", [address])
         with pytest.raises(ChangeRefused, match="Promote the node first"):

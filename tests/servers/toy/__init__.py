@@ -10,14 +10,14 @@ from typing import Any
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import in_parallel
 from quorumshift.adapters.http import post
-from quorumshift.config.keys import OwnKeys, key
+from quorumshift.config.keys import ConfigExtension, key
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import (
-    Membership,
+    MemberListSource,
+    MemberStatus,
     RaftMember,
     RaftRole,
     RaftView,
-    Report,
 )
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.servers.base import ServerKind
@@ -40,18 +40,18 @@ class ToyRaft:
     def observe(self, addresses: Sequence[str]) -> RaftView:
         reports = dict(zip(addresses, in_parallel(self._report, addresses), strict=True))
         members = tuple(RaftMember(one.raft_id, at, RaftRole.VOTER) for at, one in reports.items())
-        return RaftView(members, Membership.CONFIRMED, reports)
+        return RaftView(members, MemberListSource.CONFIRMED, reports)
 
-    def _report(self, address: str) -> Report:
+    def _report(self, address: str) -> MemberStatus:
         state = post(address, self.port, "/state", {}, 30, method="GET").body
         short = [name for name, count in state["groups"].items() if count < self.replicas]
         alarms = tuple(f"The group {name} lacks a replica." for name in short)
-        return Report(address, 1, state["leader"], 9, 9, alarms=alarms)
+        return MemberStatus(address, 1, state["leader"], 9, 9, alarms=alarms)
 
 
 class Toy(ServerKind):
     name = "toy"
-    own_keys = OwnKeys(Groups, defaults={"raft.port": 4222})
+    own_keys = ConfigExtension(Groups, defaults={"raft.port": 4222})
     full_capabilities = Capabilities(name, 0, leadership_transfer=False, removal=False)
 
     def client(self, settings: Settings, access: Access, aws: Any) -> Any:

@@ -19,7 +19,7 @@ from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift import starter
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import CallFailed
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.vault import KIND
 from quorumshift.servers.vault.client import RAFT, VaultClient
 from quorumshift.servers.vault.control import VaultRaft
@@ -76,8 +76,8 @@ class VaultBench:
     def wait_healthy(self, *addresses):
         def healthy():
             view = self.control.observe(addresses)
-            well = [at for at, one in view.reports.items() if one.term and not one.complaint]
-            whole = len(well) == len(addresses) and view.membership is Membership.CONFIRMED
+            well = [at for at, one in view.reports.items() if one.term and not one.unhealthy_reason]
+            whole = len(well) == len(addresses) and view.membership is MemberListSource.CONFIRMED
             return whole and leader(view) is not None
 
         until(self, "healthy voters", healthy)

@@ -14,7 +14,7 @@ import pytest
 from quorumshift import starter
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.config import load
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift.servers.vault import KIND
 from quorumshift.servers.vault.client import RAFT, VaultClient
@@ -97,7 +97,7 @@ def observe(client):
 )
 def test_what_is_not_understood_or_not_committed_confirms_nothing(node, answers, why):
     view = observe(node(answers))
-    assert view.membership is not Membership.CONFIRMED
+    assert view.membership is not MemberListSource.CONFIRMED
     assert why in view.unknown[0]
     assert view.unsupported == ()
 
@@ -124,7 +124,7 @@ def test_a_node_that_does_not_tell_its_id_is_found_by_its_name(node, monkeypatch
     resolve = socket.getaddrinfo
     monkeypatch.setattr(socket, "getaddrinfo", lambda _, *more: resolve(HERE, *more))
     view = observe(node({LISTED: listing(SERVER | {"address": "one.internal:8201"})}))
-    assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unknown) == (MemberListSource.CONFIRMED, ())
     assert (view.members[0].address, view.reports[HERE].leader) == (HERE, "one")
 
 
@@ -162,7 +162,9 @@ def survey(*versions):
 )
 def test_which_static_members_are_unhealthy_for_their_version(versions, unhealthy):
     view = view_of(survey(*versions.split()), managed=False)
-    assert "".join(one.raft_id for one in view.reports.values() if one.complaint) == unhealthy
+    assert (
+        "".join(one.raft_id for one in view.reports.values() if one.unhealthy_reason) == unhealthy
+    )
     assert view.unsupported == ()
 
 
@@ -170,7 +172,7 @@ def test_a_task_that_was_initialised_by_mistake_is_no_member():
     seen = survey("2.0.1", "2.0.1")
     own = replace(seen.statuses[0], address="10.0.0.9", node_id="9", cluster="separate cluster")
     view = view_of(replace(seen, statuses=(*seen.statuses, own)), managed=True)
-    assert (view.membership, [*view.other_cluster]) == (Membership.CONFIRMED, [own.address])
+    assert (view.membership, [*view.other_cluster]) == (MemberListSource.CONFIRMED, [own.address])
 
 
 def test_a_node_that_knows_of_its_removal_is_named():

@@ -7,7 +7,7 @@ import contextlib
 import pytest
 
 from quorumshift.adapters.connection import CallFailed
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.vault.client import RAFT
 from tests.servers.bench import ids, leader, persist, until
@@ -46,7 +46,7 @@ def test_a_node_joins_and_the_leader_steps_down_and_is_sealed_for_good(bench):
     control.admit(new, bench.voters)
     control.admit(new, bench.voters)
     view = control.observe(everybody)
-    assert view.reports[new].complaint in ("is sealed", "is not a voter yet")
+    assert view.reports[new].unhealthy_reason in ("is sealed", "is not a voter yet")
     members, old = ids(view), leader(control.observe(bench.voters))
     with pytest.raises(Transient, match="only 3 of 4 members are ready"):
         control.transfer(members[new], everybody)
@@ -105,12 +105,12 @@ def test_a_list_that_was_never_committed_is_not_confirmed(bench):
 
     view = control.observe(bench.voters)
     assert set(ids(view)) == {last, two}, "Vault lists the removal"
-    assert view.membership is Membership.LOCAL
+    assert view.membership is MemberListSource.LOCAL
     assert "A quorum did not confirm" in view.unknown[0]
 
     until(bench, "its step-down", lambda: not bench.is_active(last))
     view = control.observe(bench.voters)
-    assert (view.membership, view.unsupported) == (Membership.UNKNOWN, ())
+    assert (view.membership, view.unsupported) == (MemberListSource.UNKNOWN, ())
     for change, whom in ((control.admit, bench.spare(0)), (control.remove, NOBODY)):
         with pytest.raises(Transient, match="Vault has no active node"):
             change(whom, bench.voters)
@@ -130,7 +130,7 @@ def test_no_older_version_is_put_in_charge(bench):
     bench.wait_healthy(*via)
 
     refusal = f"runs Vault {OLD}, but the active node runs {NEW}"
-    assert refusal in static.observe(via).reports[old].complaint
+    assert refusal in static.observe(via).reports[old].unhealthy_reason
     newer = next(one for one in followers(bench) if one != old)
     with pytest.raises(ChangeRefused, match=f"could elect any voter, and {old} {refusal}"):
         control.transfer(members[newer], via)

@@ -11,7 +11,7 @@ import pytest
 from awsstage.core.world import REGION
 from quorumshift.adapters.access import Access
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
 from quorumshift.servers.vault.client import RAFT, VaultClient
 from quorumshift.servers.vault.config import Login
@@ -44,7 +44,7 @@ def without(text):
 @pytest.mark.seam("vault")
 def test_the_least_rights_confirm_the_list_over_tls(bench):
     view = bench.control.observe([*bench.voters, bench.spare(9)])
-    assert (view.membership, view.unknown, view.unsupported) == (Membership.CONFIRMED, (), ())
+    assert (view.membership, view.unknown, view.unsupported) == (MemberListSource.CONFIRMED, (), ())
     assert leader(view) == bench.voters[0]
 
 
@@ -59,7 +59,7 @@ def test_a_token_without_the_rights_is_refused_by_name(bench):
     ):
         control = bench.raft(bench.client(token))
         view = control.observe(bench.voters)
-        assert view.membership is Membership.UNKNOWN
+        assert view.membership is MemberListSource.UNKNOWN
         assert not token or token not in repr(view)
         with pytest.raises(ChangeRefused, match=refusal):
             control.remove("anybody", bench.voters)
@@ -87,9 +87,9 @@ def test_the_functions_log_in_with_their_role_and_again_when_the_token_ends(
         bench.admin(f"auth/iam/role/{name}", {**settings, "policies": "ours"})
 
     control = bench.raft(bench.client(login=Login("ours", "iam", TLS_NAME)))
-    assert control.observe(bench.voters).membership is Membership.CONFIRMED
+    assert control.observe(bench.voters).membership is MemberListSource.CONFIRMED
     bench.admin("sys/leases/revoke-prefix/auth/iam", {})
-    assert control.observe(bench.voters).membership is Membership.CONFIRMED
+    assert control.observe(bench.voters).membership is MemberListSource.CONFIRMED
 
     for login, why in (
         (Login("theirs", "iam", TLS_NAME, REGION), "does not belong to the role"),
@@ -102,7 +102,9 @@ def test_the_functions_log_in_with_their_role_and_again_when_the_token_ends(
 
     bench.admin("auth/iam/config/client", {"sts_endpoint": f"http://{bench.spare(9)}:8200"})
     view = bench.raft(bench.client(login=Login("ours", "iam", TLS_NAME))).observe(bench.voters)
-    assert (view.membership, view.unsupported) == (Membership.UNKNOWN, ()), "STS may come back"
+    assert (view.membership, view.unsupported) == (MemberListSource.UNKNOWN, ()), (
+        "STS may come back"
+    )
 
 
 @slow

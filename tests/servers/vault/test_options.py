@@ -7,7 +7,7 @@ import functools
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.vault.client import RAFT
 from tests.servers.bench import ids, leader, until
 from tests.servers.vault.cluster import VaultBench
@@ -81,6 +81,6 @@ def test_what_a_listener_or_a_quota_refuses_is_named(bench):
     bench.wait_healthy(at)
     bench.admin("sys/quotas/rate-limit/all", {"rate": 1, "interval": "1h"})
     view = bench.control.observe([at])
-    assert (view.membership, view.unsupported) == (Membership.UNKNOWN, ()), "a quota refills"
+    assert (view.membership, view.unsupported) == (MemberListSource.UNKNOWN, ()), "a quota refills"
     assert "rate_limit_exempt_paths" in view.unknown[0]
     assert "nodes that accepted the request is active" in bench.control.observe([at]).unknown[0]

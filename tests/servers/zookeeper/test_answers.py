@@ -4,8 +4,8 @@ import contextlib
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership, RaftRole
-from quorumshift.servers.statuses import NoStatus
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
+from quorumshift.servers.statuses import UnreachableReason
 from quorumshift.servers.zookeeper.nodes import Status, combine, read_ensemble
 from tests.servers.zookeeper.cluster import Ensemble
 
@@ -40,7 +40,7 @@ def test_an_odd_server_confirms_nothing(tmp_path, srvr, session, unknown, unsupp
     with contextlib.closing(Ensemble(tmp_path)) as bench:
         bench.answer_at(bench.voters[0], talk)
         view = bench.control.observe(bench.voters[:1])
-    assert (view.membership, view.reports) == (Membership.UNKNOWN, {})
+    assert (view.membership, view.reports) == (MemberListSource.UNKNOWN, {})
     assert unknown in view.unknown[0]
     assert [unsupported in one for one in view.unsupported] == [True] * bool(unsupported)
 
@@ -73,7 +73,9 @@ def status(number, mode, epoch=1):
 
 
 def view_of(*statuses):
-    return combine({one.address: one for one in statuses} | {"10.0.0.9": NoStatus("down")})[0]
+    return combine(
+        {one.address: one for one in statuses} | {"10.0.0.9": UnreachableReason("down")}
+    )[0]
 
 
 def test_members_that_are_listed_by_name_are_where_they_answer():

@@ -9,7 +9,7 @@ import pytest
 from kazoo.protocol.serialization import Reconfig
 
 from quorumshift.adapters.connection import Deadline, NoReply
-from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.servers import test_contract as contract
 from tests.servers.bench import ids, leader, persist, standings, until
@@ -112,7 +112,7 @@ def test_an_uncommitted_list_is_not_confirmed_though_srvr_says_leader(bench):
     view = control.observe(bench.voters)
 
     assert "Mode: leader" in bench.client.word(at, "srvr", Deadline(5))
-    assert (view.membership, view.members, view.reports) == (Membership.UNKNOWN, (), {})
+    assert (view.membership, view.members, view.reports) == (MemberListSource.UNKNOWN, (), {})
     assert f"{at} could not commit a test write" in view.unknown[0]
     with pytest.raises(Transient, match="No server confirmed"):
         control.remove("77", [at])

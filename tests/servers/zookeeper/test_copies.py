@@ -7,7 +7,7 @@ from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from quorumshift.adapters.connection import Deadline
-from quorumshift.domain.cluster.copies import Agreement
+from quorumshift.domain.cluster.replica_consistency import Agreement
 from tests.servers.bench import leader, persist, until, writing
 from tests.servers.zookeeper.cluster import DYNAMIC, Ensemble, needs_zookeeper
 

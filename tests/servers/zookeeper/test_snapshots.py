@@ -12,7 +12,7 @@ from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import Deadline
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.launcher.task import CA, CA_KEY
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
@@ -66,7 +66,7 @@ def test_a_snapshot_can_be_restored_and_the_member_list_in_it_does_not_count(tas
         with client.session(via[0], Deadline(30)) as session:
             assert session.call(GetData("/saved", None))[0] == b"the value"
         view = raft.observe(via)
-        assert (view.membership, view.members) == (Membership.UNKNOWN, ())
+        assert (view.membership, view.members) == (MemberListSource.UNKNOWN, ())
         assert "After a restore" in view.unknown[0]
 
 

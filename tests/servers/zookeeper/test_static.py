@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from tests.servers.bench import ids, leader, until
@@ -25,7 +25,7 @@ def bench(tmp_path_factory):
 
 def test_it_is_read_without_any_option(bench):
     view = bench.control.observe(bench.voters)
-    assert (view.membership, view.unknown, view.unsupported) == (Membership.CONFIRMED, (), ())
+    assert (view.membership, view.unknown, view.unsupported) == (MemberListSource.CONFIRMED, (), ())
     assert ids(view) == dict(zip(bench.voters, ("1001", "1002", "1003"), strict=True))
     assert {at: report.raft_id for at, report in view.reports.items()} == ids(view)
 
@@ -69,4 +69,4 @@ def test_a_local_session_does_not_confirm_a_leader_without_followers(bench):
     at = leader(bench.control.observe(bench.voters))
     for other in set(bench.voters) - {at}:
         bench.freeze(other)
-    assert bench.control.observe([at]).membership is Membership.UNKNOWN
+    assert bench.control.observe([at]).membership is MemberListSource.UNKNOWN

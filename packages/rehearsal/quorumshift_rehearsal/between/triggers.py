@@ -13,7 +13,7 @@ from quorumshift.adapters.aws.ecs.service import EcsServiceSize
 from quorumshift.adapters.aws.functions import call
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.recovery.lone_restart import RecoveryDecision
+from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift.states import SAVE_SNAPSHOT
 from quorumshift.usecases.reconciling import NodeReplacer
 from quorumshift_rehearsal.between.picture import Picture, Task

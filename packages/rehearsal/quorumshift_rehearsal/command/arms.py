@@ -20,7 +20,7 @@ from awsstage.core.processes import die_with_parent, environment_of_child
 from quorumshift.cli.errors import ExitCode, add_debug, tracebacks_made_safe
 from quorumshift.cli.output import put_out
 from quorumshift.cli.signals import heed
-from quorumshift.domain.text import one_line, page
+from quorumshift.domain.text import escape_control_characters, one_line
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.command.endings import exit_code, explained
@@ -78,7 +78,7 @@ def _ways(options: argparse.Namespace) -> dict[str, Way]:
 
 def _run(way: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
     """An arm's exit code, and its result where it has one."""
-    from quorumshift.domain.data import from_json
+    from quorumshift.domain.serialization import from_json
     from quorumshift_rehearsal.result import Result
 
     scale = {
@@ -151,7 +151,7 @@ def _run_here(way: Way, options: argparse.Namespace) -> int:
     what = Options(**arguments.scale_of(options), fault=options.fault, way=way)
     with Rehearsal(what) as rehearsal, live_view(rehearsal, sys.stderr):
         result = rehearsal.run()
-    print(page(as_json(result)), flush=True)
+    print(escape_control_characters(as_json(result)), flush=True)
     return exit_code(result)
 
 

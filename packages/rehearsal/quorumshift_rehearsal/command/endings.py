@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from quorumshift.cli.errors import ExitCode, broke, say
+from quorumshift.cli.errors import ExitCode, broke, report_exit
 from quorumshift.cli.signals import heed
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift_rehearsal.cdk_bytecode import compile_in_background
@@ -44,9 +44,9 @@ def explained(act: Callable[[], int], debug: bool = False) -> int:
         heed()
         return act()
     except (InvalidConfiguration, CannotStart) as error:
-        return say("rehearse", error, ExitCode.USAGE)
+        return report_exit("rehearse", error, ExitCode.USAGE)
     except (KeyboardInterrupt, Interrupted):
-        return say(
+        return report_exit(
             "rehearse",
             "interrupted; all of the rehearsal's processes were stopped",
             ExitCode.INTERRUPTED,
@@ -54,7 +54,7 @@ def explained(act: Callable[[], int], debug: bool = False) -> int:
     except Broken as error:
         if debug:
             raise
-        return say("rehearse", f"the rehearsal could not finish: {error}", ExitCode.BROKEN)
+        return report_exit("rehearse", f"the rehearsal could not finish: {error}", ExitCode.BROKEN)
     except Exception as error:
         if debug:
             raise

@@ -11,7 +11,7 @@ from awsstage.core.world import ACCOUNT, REGION, Event, World
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.messages.execution import ExecutionResult, ending
 from quorumshift.names import WATCH, Names
-from quorumshift.report.reading import checks
+from quorumshift.report.execution_data import checks
 from quorumshift.report.timeline import Timeline
 from quorumshift.states import STATES, StateType
 from quorumshift_rehearsal.result import INITIATOR, Hook, Outcome

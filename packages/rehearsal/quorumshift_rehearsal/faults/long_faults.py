@@ -17,7 +17,7 @@ from awsstage.ecs.engine import EcsEngine
 from awsstage.lambdas.engine import LambdaEngine
 from quorumshift.cli.errors import ExitCode
 from quorumshift.config import Configuration
-from quorumshift.domain.recovery.lone_restart import RecoveryDecision
+from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift_rehearsal.faults.victims import Victims
 from quorumshift_rehearsal.function_outage import without_functions
 from quorumshift_rehearsal.recovering import recover

@@ -22,10 +22,10 @@ from collections.abc import Iterator
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     Node,
     RaftRole,
-    Report,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -60,7 +60,9 @@ def handover_steps(nodes: int) -> list[Moment]:
 def before_the_handover(nodes: int) -> ClusterObservation:
     """As BeforeInstall and Install leave it: a quorum of blue is locked, green runs."""
     ids = [f"{number:x}" for number in range(1, nodes + 1)]
-    said = [Report(each, term=2, leader=ids[0], last_index=9, applied_index=9) for each in ids]
+    said = [
+        MemberStatus(each, term=2, leader=ids[0], last_index=9, applied_index=9) for each in ids
+    ]
     blue = [
         Node(
             address=f"10.0.0.{number}",
@@ -78,7 +80,7 @@ def before_the_handover(nodes: int) -> ClusterObservation:
         Node(f"10.0.1.{number}", Colour.GREEN, RaftRole.NON_MEMBER, f"green-{number}", ready=True)
         for number in range(nodes)
     ]
-    return ClusterObservation(0.0, (*blue, *green), nodes, Membership.CONFIRMED)
+    return ClusterObservation(0.0, (*blue, *green), nodes, MemberListSource.CONFIRMED)
 
 
 def all_faults(nodes: int = 3, engine: str = CODEDEPLOY) -> list[str]:

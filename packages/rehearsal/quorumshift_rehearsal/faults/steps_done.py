@@ -10,8 +10,8 @@ from typing import Any
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.lambdas.environment import Outcome
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.steps import HandoverInput, Step
+from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 
 Strike = Callable[[Step, Callable[[], Outcome]], Outcome]

@@ -7,7 +7,7 @@ from dataclasses import MISSING, dataclass
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import keys_of
-from quorumshift.domain.data import to_json
+from quorumshift.domain.serialization import to_json
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.samples import sample_of
 from quorumshift_rehearsal.service.node import CLIENT_PORT, HTTP_PORT, PEER_PORT

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, TextIO
 
 from quorumshift.cli.output import drawable
-from quorumshift.domain.text import page
+from quorumshift.domain.text import escape_control_characters
 from quorumshift.report.wrapping import log_line
 from quorumshift_rehearsal.views.lines import line, load_figures, player_figures
 from quorumshift_rehearsal.views.view import View
@@ -93,7 +93,12 @@ class Kept(View):
         head = log_line(f"{event.at:6.1f} s  ", text, self._stream)
         lines = [head, *(log_line(" " * 10, row, self._stream) for row in body.splitlines())]
         with contextlib.suppress(BrokenPipeError):
-            print(page("\n".join(lines) + "\n"), end="", file=self._stream, flush=True)
+            print(
+                escape_control_characters("\n".join(lines) + "\n"),
+                end="",
+                file=self._stream,
+                flush=True,
+            )
 
     def close(self) -> None:
         self._closed.set()

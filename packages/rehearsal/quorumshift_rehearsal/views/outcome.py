@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorumshift.domain import text as shown
-from quorumshift.domain.data import to_json
-from quorumshift.report.wrapping import fold_with_log, folded, width
+from quorumshift.domain.serialization import to_json
+from quorumshift.report.wrapping import fold_with_log, width, wrap_with_prefix
 from quorumshift_rehearsal.counting.failures import Overwrites
 from quorumshift_rehearsal.result import (
     INITIATOR,
@@ -96,9 +96,9 @@ def _hooks(hooks: Sequence[Hook]) -> str:
 def _details(result: Result) -> list[str]:
     lines = []
     if result.states:
-        lines += ["states", *folded("  ", " → ".join(result.states)), ""]
+        lines += ["states", *wrap_with_prefix("  ", " → ".join(result.states)), ""]
     for hook in result.hooks:
-        lines += folded(f"{hook.name:<23}{hook.verdict:<9}", hook.reason)
+        lines += wrap_with_prefix(f"{hook.name:<23}{hook.verdict:<9}", hook.reason)
     return [*lines, ""] if result.hooks else lines
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from quorumshift.domain import text as shown
-from quorumshift.domain.data import to_json
-from quorumshift.report.wrapping import folded
+from quorumshift.domain.serialization import to_json
+from quorumshift.report.wrapping import wrap_with_prefix
 from quorumshift_rehearsal.deploying.ways import BASELINE
 from quorumshift_rehearsal.result import PlayersFound, Result
 from quorumshift_rehearsal.views.outcome import COLUMNS, KINDLY, lost, without_quorum
@@ -47,7 +47,7 @@ def as_text(results: Mapping[str, Result]) -> str:
     """A table, a row a figure, and then the verdict; it fits 80 columns with two results."""
     lines = []
     for name, result in results.items():
-        lines += folded(f"{name} ran ", result.program, COLUMNS)
+        lines += wrap_with_prefix(f"{name} ran ", result.program, COLUMNS)
     lines += [f"{name} logs: {result.logs}" for name, result in results.items()]
     lines += ["", _row("", results)]
     lines += [_row(name, [show(result) for result in results.values()]) for name, show in ROWS]
@@ -56,7 +56,7 @@ def as_text(results: Mapping[str, Result]) -> str:
         lines += [_row(name, [show(found) for found in players]) for name, show in OF_PLAYERS]
     lines.append(_row("outcome", [KINDLY[result.outcome] for result in results.values()]))
     for name, result in results.items():
-        lines += folded(f"{name}: ", result.cause, COLUMNS)
+        lines += wrap_with_prefix(f"{name}: ", result.cause, COLUMNS)
         if result.quorum.lost_at_end:
             lines.append(f"{name}: the cluster never regained quorum, so all reads and writes fail")
         elif name == BASELINE.name and not (result.writes.lost or result.writes.unreadable):

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, every
+from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.domain.errors import Transient
 
 Json = Mapping[str, Any]
@@ -56,7 +56,9 @@ class EcsInstances:
     def of_service(self, service: str) -> list[Instance]:
         """Those that run its tasks."""
         which: dict[str, Any] = {"cluster": self._cluster}
-        arns = [*every(self._ecs.list_tasks, "taskArns", serviceName=service, **which)][:_AT_ONCE]
+        arns = [*paginate(self._ecs.list_tasks, "taskArns", serviceName=service, **which)][
+            :_AT_ONCE
+        ]
         tasks = self._ecs.describe_tasks(tasks=arns, **which)["tasks"] if arns else ()
         on = sorted({arn for task in tasks if (arn := task.get("containerInstanceArn"))})
         return list(filter(None, self._read(on)))
@@ -74,7 +76,7 @@ class EcsInstances:
     def _instances(self, ids: list[str]) -> dict[str, Instance]:
         """By a filter, because a list of ids fails if one has ended."""
         filters = [{"Name": "instance-id", "Values": ids}]
-        found = every(self._ec2.describe_instances, "Reservations", "NextToken", Filters=filters)
+        found = paginate(self._ec2.describe_instances, "Reservations", "NextToken", Filters=filters)
         return {
             one["InstanceId"]: Instance(
                 one["PrivateIpAddress"],

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, every
+from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.adapters.aws.ecs.service import TaskLocks, find
 from quorumshift.domain.maintenance.notices import DRAINING
 from quorumshift.domain.maintenance.plan import Placement
@@ -34,7 +34,7 @@ class EcsPlacements:
         owners = {
             task: service
             for service in self.services
-            for task in every(self.ecs.list_tasks, "taskArns", serviceName=service, **which)
+            for task in paginate(self.ecs.list_tasks, "taskArns", serviceName=service, **which)
         }
         tasks = list(TaskLocks(self.ecs, self.cluster).described(list(owners)))
         instances = {arn for one in tasks if (arn := one.get("containerInstanceArn"))}

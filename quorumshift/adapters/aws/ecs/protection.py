@@ -7,10 +7,9 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.adapters.aws.ecs.service import TaskLocks, record_of
 from quorumshift.domain.cluster.replacement import task_id
-from quorumshift.domain.data import key_at, tags_named
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.handover.lock_record import (
     TAG,
@@ -19,6 +18,7 @@ from quorumshift.domain.handover.lock_record import (
     minutes_to_restore,
     record_for_lock,
 )
+from quorumshift.domain.serialization import key_at, tags_named
 from quorumshift.ports.system import Clock
 
 _AT_ONCE = 10
@@ -123,9 +123,12 @@ class EcsTaskProtection:
         which: dict[str, Any] = {"cluster": self._cluster, "serviceName": service}
         which["desiredStatus"] = "RUNNING"
         try:
-            return self._held(list(every(self._ecs.list_tasks, "taskArns", **which)))
+            return self._held(list(paginate(self._ecs.list_tasks, "taskArns", **which)))
         except ClientError as error:
-            if code(error) not in ("ClusterNotFoundException", "ServiceNotFoundException"):
+            if aws_error_code(error) not in (
+                "ClusterNotFoundException",
+                "ServiceNotFoundException",
+            ):
                 raise
             return {}
 
@@ -144,10 +147,10 @@ class EcsTaskProtection:
         try:
             self._ecs.tag_resource(resourceArn=task, tags=[{"key": key, "value": record.text()}])
         except ClientError as error:
-            if _NO_TAGS_ANY_MORE in message(error):
+            if _NO_TAGS_ANY_MORE in aws_error_message(error):
                 return
             raise ChangeRefused(
-                f"cannot add the {TAG} tag to task {task_id(task)}: {message(error)}. The task was "
+                f"cannot add the {TAG} tag to task {task_id(task)}: {aws_error_message(error)}. The task was "
                 "not locked, because quorumshift needs this tag to distinguish its lock from other "
                 "scale-in protection"
             ) from error
@@ -158,10 +161,10 @@ class EcsTaskProtection:
         try:
             self._ecs.untag_resource(resourceArn=task, tagKeys=keys)
         except ClientError as error:
-            if _NO_TAGS_ANY_MORE in message(error):
+            if _NO_TAGS_ANY_MORE in aws_error_message(error):
                 return
             raise ChangeRefused(
-                f"cannot remove the {TAG} tag from task {task_id(task)}: {message(error)}"
+                f"cannot remove the {TAG} tag from task {task_id(task)}: {aws_error_message(error)}"
             ) from error
 
     def _update(self, tasks: Sequence[str], **what: Any) -> list[dict[str, Any]]:
@@ -172,7 +175,7 @@ class EcsTaskProtection:
             except ClientError as error:
                 raise ChangeRefused(
                     f"cannot update scale-in protection for {', '.join(map(task_id, some))}: "
-                    f"{message(error)}"
+                    f"{aws_error_message(error)}"
                 ) from error
             failures += answer.get("failures", [])
         return failures

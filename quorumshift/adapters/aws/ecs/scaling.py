@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
-from quorumshift.domain.deployment.marks import (
+from quorumshift.adapters.aws.client import paginate
+from quorumshift.domain.deployment.metadata import (
     SUSPENSIONS,
     TAG,
     Suspension,
@@ -90,7 +90,7 @@ class ServiceScaling:
         return int(target["MinCapacity"]) if target else None
 
     def _target(self) -> dict[str, Any] | None:
-        targets = every(
+        targets = paginate(
             self._autoscaling.describe_scalable_targets,
             "ScalableTargets",
             "NextToken",

@@ -10,18 +10,18 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
 from quorumshift.domain.cluster.replacement import mark_leaving, read_record, record_text, task_id
-from quorumshift.domain.data import key_at, tags_named
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Blueprint, Capacity, TaskNetwork
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import ChangeRefused, MissingResource
 from quorumshift.domain.handover.lock_record import TAG, LockRecord, foreign_until, read_lock_record
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
+from quorumshift.domain.serialization import key_at, tags_named
 from quorumshift.ports.tasks import GreenTask, Roster
 
 _AT_ONCE = 100
@@ -101,7 +101,7 @@ class EcsServiceSize:
         except ClientError as error:
             raise ChangeRefused(
                 f"cannot add the {REPLACEMENT_TAG} tag to service {self._service}: "
-                f"{message(error)}. Nothing was changed"
+                f"{aws_error_message(error)}. Nothing was changed"
             ) from error
 
     def forget(self, replacement: Replacement) -> None:
@@ -121,7 +121,7 @@ class EcsServiceSize:
         try:
             self._ecs.stop_task(cluster=self._cluster, task=task, reason=reason)
         except ClientError as error:
-            if code(error) != "InvalidParameterException":  # ECS has forgotten it
+            if aws_error_code(error) != "InvalidParameterException":  # ECS has forgotten it
                 raise
 
     def _described(self) -> dict[str, Any]:
@@ -225,7 +225,7 @@ def list_tasks(
 def _listed(ecs: Any, cluster: str, service: str, desired: str) -> list[str]:
     listing = ecs.list_tasks
     return list(
-        every(listing, "taskArns", cluster=cluster, serviceName=service, desiredStatus=desired)
+        paginate(listing, "taskArns", cluster=cluster, serviceName=service, desiredStatus=desired)
     )
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.aws.log_tail import read_log_tail
 from quorumshift.domain.deployment.step_task import (
@@ -55,9 +55,11 @@ class EcsStepTasks:
             )
         except ClientError as error:
             # An earlier attempt with different parameters has started the task.
-            if code(error) == "ConflictException" and (arns := error.response.get("resourceIds")):
+            if aws_error_code(error) == "ConflictException" and (
+                arns := error.response.get("resourceIds")
+            ):
                 return str(arns[0])
-            raise PreDeployFailed(message(error)) from error
+            raise PreDeployFailed(aws_error_message(error)) from error
         if not response["tasks"]:
             reasons = (failure.get("reason", "") for failure in response["failures"])
             raise PreDeployFailed("; ".join(reasons))
@@ -118,7 +120,7 @@ class EcsStepTasks:
 
     def _list(self, desired_status: str) -> list[str]:
         filters: dict[str, Any] = {"family": self._family, "desiredStatus": desired_status}
-        return list(every(self.ecs.list_tasks, "taskArns", cluster=self.cluster, **filters))
+        return list(paginate(self.ecs.list_tasks, "taskArns", cluster=self.cluster, **filters))
 
     def _parse(self, task: Mapping[str, Any]) -> StepTask:
         containers = {one["name"]: one for one in task.get("containers", ())}

@@ -10,7 +10,7 @@ from typing import Any, cast
 from botocore.exceptions import ClientError
 from botocore.validate import ParamValidator
 
-from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.adapters.aws.newer_fields import RAW, known, newer
 from quorumshift.domain.deployment.serving import (
     Deployed,
@@ -87,7 +87,7 @@ class EcsTaskDefinitions:
         try:
             found = self._ecs.describe_task_definition(taskDefinition=name)["taskDefinition"]
         except ClientError as error:
-            if code(error).startswith("AccessDenied"):
+            if aws_error_code(error).startswith("AccessDenied"):
                 raise
             raise InvalidRequest(
                 f"taskDefinition: revision {name!r} was not found. Recent revisions: "
@@ -147,7 +147,9 @@ class EcsTaskDefinitions:
         try:
             return self._ecs.describe_task_definition(taskDefinition=name, include=["TAGS"])
         except ClientError as error:
-            if code(error) == "ClientException":  # ECS has no specific code for a missing revision
+            if (
+                aws_error_code(error) == "ClientException"
+            ):  # ECS has no specific code for a missing revision
                 return None
             raise
 
@@ -319,7 +321,7 @@ class EcsTaskDefinitions:
             answer = self._ecs.register_task_definition(**known(request, shape), **{RAW: request})
         except ClientError as error:
             if sent:
-                raise _not_carried(sent, message(error)) from error
+                raise _not_carried(sent, aws_error_message(error)) from error
             raise
         kept = newer(answer[RAW]["taskDefinition"], shape)
         lost = [path for path, value in sent.items() if kept.get(path) != value]
@@ -391,7 +393,7 @@ class EcsTaskDefinitions:
 
     def _arns(self) -> list[str]:
         """The active revisions, newest first."""
-        arns = every(
+        arns = paginate(
             self._ecs.list_task_definitions,
             "taskDefinitionArns",
             familyPrefix=self._family,

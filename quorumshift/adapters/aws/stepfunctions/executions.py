@@ -10,7 +10,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
@@ -41,7 +41,7 @@ class StepFunctionsExecutions:
                 stateMachineArn=self._machine, name=name, input=json.dumps(request)
             )
         except ClientError as error:
-            if code(error) != "ExecutionAlreadyExists":
+            if aws_error_code(error) != "ExecutionAlreadyExists":
                 raise
             return self._adopted(self.describe(self.arn(name)), request), False
         return self.describe(self.arn(name)), True
@@ -59,7 +59,7 @@ class StepFunctionsExecutions:
         try:
             return self.describe(arn)
         except ClientError as error:
-            if code(error) in ("ExecutionDoesNotExist", "InvalidArn"):
+            if aws_error_code(error) in ("ExecutionDoesNotExist", "InvalidArn"):
                 return None
             raise
 
@@ -83,7 +83,7 @@ class StepFunctionsExecutions:
 
     def newest(self, count: int, **which: Any) -> Iterator[Execution]:
         """The last executions, newest first. ``which``: a filter of ListExecutions."""
-        listed = every(
+        listed = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
@@ -134,7 +134,7 @@ class StepFunctionsExecutions:
         return known
 
     def _backwards(self, arn: str, page: int) -> Iterator[Event]:
-        found = every(
+        found = paginate(
             self._stepfunctions.get_execution_history,
             "events",
             executionArn=arn,
@@ -176,7 +176,7 @@ class HandoverHistories:
                     seen[arn] = events[-1].number
                     found += events
         except ClientError as error:
-            if code(error) != "AccessDeniedException":
+            if aws_error_code(error) != "AccessDeniedException":
                 raise
         self._seen |= seen
         return sorted(found, key=lambda event: event.at)
@@ -186,6 +186,6 @@ class HandoverHistories:
         try:
             return self._executions.history(arn, number)
         except ClientError as error:
-            if code(error) != "ExecutionDoesNotExist":
+            if aws_error_code(error) != "ExecutionDoesNotExist":
                 raise
             return None

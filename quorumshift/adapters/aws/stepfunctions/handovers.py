@@ -10,10 +10,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.budgets import woken_after
-from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.rollback import ReverseHandovers, names_of_handovers
 from quorumshift.ports.deployments import RECONCILE
@@ -159,7 +159,7 @@ class StepFunctionsHandovers:
         step may be done twice.
         """
         name = f"{RECONCILE}{cause}"
-        before = every(
+        before = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
@@ -173,7 +173,7 @@ class StepFunctionsHandovers:
 
     def running(self) -> tuple[str, ...]:
         """The names of all running handovers. ListExecutions may be out of date."""
-        found = every(
+        found = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
@@ -191,7 +191,7 @@ class StepFunctionsHandovers:
                 stateMachineArn=self._machine, name=name, input=asked.text()
             )
         except ClientError as error:
-            if code(error) == "ExecutionAlreadyExists":
+            if aws_error_code(error) == "ExecutionAlreadyExists":
                 return False
             raise
         return True
@@ -202,7 +202,7 @@ class StepFunctionsHandovers:
                 executionArn=self._arn(name), clientToken=f"{name}-resumed"
             )
         except ClientError as error:
-            if code(error) != "ExecutionNotRedrivable":
+            if aws_error_code(error) != "ExecutionNotRedrivable":
                 raise
             now = self._describe(name)
             return now is not None and now.running  # the operator has resumed it already
@@ -215,7 +215,7 @@ class StepFunctionsHandovers:
         try:
             found = self._stepfunctions.describe_execution(executionArn=self._arn(name))
         except ClientError as error:
-            if code(error) == "ExecutionDoesNotExist":
+            if aws_error_code(error) == "ExecutionDoesNotExist":
                 return None
             raise
         return HandoverExecution(
@@ -243,14 +243,14 @@ class StepFunctionsFollowers:
     def seconds_since_end(self, mark: str) -> float | None:
         """Seconds since the execution ended, if it is among the last thousand. Its status is read
         with DescribeExecution, because the list may be out of date."""
-        listed = every(
+        listed = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
             maxResults=100,
         )
         for one in itertools.islice(listed, _MOST):
-            if mark_for(one["executionArn"], "none:0").execution == mark:
+            if build_metadata(one["executionArn"], "none:0").execution == mark:
                 return self._seconds_since_end(one["executionArn"])
         return None
 
@@ -295,7 +295,7 @@ class Waits:
         try:
             self._stepfunctions.send_task_success(taskToken=token, output=output)
         except ClientError as error:
-            if code(error) not in _OVER:
+            if aws_error_code(error) not in _OVER:
                 raise
             return False
         return True

@@ -10,7 +10,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.last_execution import LastExecution
 
 
@@ -39,7 +39,7 @@ class StepFunctionsSequence:
 
     def _newest_first(self, **which: Any) -> Iterator[LastExecution]:
         listing = self.steps.list_executions
-        for one in every(listing, "executions", stateMachineArn=self.machine, **which):
+        for one in paginate(listing, "executions", stateMachineArn=self.machine, **which):
             stopped = one["stopDate"].timestamp() if one.get("stopDate") else None
             started = one["startDate"].timestamp()
             yield LastExecution(one["executionArn"], one["name"], one["status"], started, stopped)
@@ -50,6 +50,6 @@ class StepFunctionsSequence:
         try:
             self.steps.start_execution(stateMachineArn=self.machine, name=name, input=given)
         except ClientError as error:
-            if code(error) != "ExecutionAlreadyExists":
+            if aws_error_code(error) != "ExecutionAlreadyExists":
                 raise
         return name

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_options, explained
 from quorumshift.domain.errors import InvalidRequest
 
@@ -94,7 +94,7 @@ def _add_shared_options(command: Any, name: str, act: Callable[[Service], int]) 
                 f"cannot ask for confirmation without a terminal. Add --yes to {name} without a "
                 "prompt"
             )
-            return say(name, what, ExitCode.USAGE)
+            return report_exit(name, what, ExitCode.USAGE)
         return explained(name, options, act)
 
     command.set_defaults(run=run)

@@ -31,7 +31,7 @@ from quorumshift.install.edits import check_edit, compare_templates, has_new_imp
 from quorumshift.install.obstacles import taken_dashboard
 from quorumshift.install.service_stacks import ServiceStacks
 from quorumshift.install.stacks import Prepared, StackFailed
-from quorumshift.report.wrapping import folded, width
+from quorumshift.report.wrapping import width, wrap_with_prefix
 
 _NEW_CLUSTER_SECONDS = 660.0
 """Includes one scheduled run of the reconciler, in case the tasks weren't ready for the first."""
@@ -197,7 +197,7 @@ class _Installation:
             changes,
             " ".join(filter(None, sentences)),
             cluster.nodes,
-            folded("address  ", address, width()),
+            wrap_with_prefix("address  ", address, width()),
             address=address,
         )
         return exit_code if is_ready else ExitCode.BROKEN

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from quorumshift.adapters import clock
 from quorumshift.adapters.aws.account import readable_errors
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.functions import call
 from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
 from quorumshift.cli.commands.build import warn_of_open_points
@@ -24,13 +24,13 @@ from quorumshift.cli.installed import changed_keys, configuration_of
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.observing import NOT_GUARDED
-from quorumshift.install import key, reach
+from quorumshift.domain.observe_only_text import NOT_GUARDED
+from quorumshift.install import kms_key, reachability
 from quorumshift.install.assembly import Stack
 from quorumshift.install.changes import ResourceChange, StackEnding
 from quorumshift.install.stacks import Existing, StackFailed
 from quorumshift.names import KEEP, Names
-from quorumshift.report.wrapping import folded, width
+from quorumshift.report.wrapping import width, wrap_with_prefix
 
 _LOCK_SECONDS = 180.0
 
@@ -102,7 +102,7 @@ def _kept_log(installer: GuardInstaller, guard: Existing | None) -> str:
     if any(one.resource.startswith("Evidence") for one in made):
         return ""
     name, listing = installer.service.settings.evidence_group, installer.service.client("logs")
-    found = every(listing.describe_log_groups, "logGroups", logGroupNamePrefix=name)
+    found = paginate(listing.describe_log_groups, "logGroups", logGroupNamePrefix=name)
     return name if any(one["logGroupName"] == name for one in found) else ""
 
 
@@ -111,13 +111,13 @@ def _with_key_creator(
 ) -> list[Stack]:
     """Name in the policy of the guard's key who creates it, or has created it."""
     if guard and guard.works:
-        statements = key.kept_from(installer.stacks.as_it_is(guard).template)
+        statements = kms_key.kept_from(installer.stacks.as_it_is(guard).template)
     else:
         role = installer.service.configuration.environment.cloudformation_role
-        statements = key.for_creator(
+        statements = kms_key.for_creator(
             role or installer.service.client("sts").get_caller_identity()["Arn"]
         )
-    return [key.with_statements(stack, statements) for stack in stacks]
+    return [kms_key.with_statements(stack, statements) for stack in stacks]
 
 
 def _apply(
@@ -141,7 +141,7 @@ def _apply(
         if ending := installer.preview_and_ask(changes) if prepared else StackEnding.UNCHANGED:
             installer.bucket.keep_only(before)
             return ending, changes, ""
-        answering = reach.reached(look) if guard and not installer.options.force else set()
+        answering = reachability.reached(look) if guard and not installer.options.force else set()
         updated = (installer.find(one.stack.name) for one in prepared if answering)
         earlier = [installer.stacks.as_it_is(one) for one in updated if one]
         if not guard:  # an `uninstall` may have been interrupted
@@ -162,7 +162,7 @@ def _apply(
             if not any(installer.stacks.find(one.name) for one in stacks):
                 installer.bucket.keep_only(None)
             raise
-    if why := answering and reach.why_unreached(look, answering, clock.SystemClock()):
+    if why := answering and reachability.why_unreached(look, answering, clock.SystemClock()):
         tell(f"Rolling back the update because {why}.")
         for stack in reversed(earlier):
             with installer.stacks.prepared(stack, installer.find(stack.name)) as back:
@@ -196,10 +196,10 @@ def _show_locks(
         "the guard to lock the voters",
     )
     locks = cluster.error or cluster.describe_locks()
-    notes = folded("", settings, width())
+    notes = wrap_with_prefix("", settings, width())
     message = f"Installed, but {locks}. Run `quorumshift status` for details."
     if cluster.all_locked:
-        notes += folded("", f"A deployment takes {estimate_for(service).text}.", width())
+        notes += wrap_with_prefix("", f"A deployment takes {estimate_for(service).text}.", width())
         message = f"Guarded: {locks}. You can deploy as usual."
     installer.end(ending, changes, message, cluster.nodes, notes)
     return exit_code if cluster.all_locked or cluster.is_deploying else ExitCode.BROKEN

@@ -14,15 +14,15 @@ from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.installation import run_module
 from quorumshift.cli.installed import key_lines
 from quorumshift.cli.service import Service, put, tell
-from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.serialization import to_json
 from quorumshift.install.assembly import Stack, stacks_of
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding, changes_text
 from quorumshift.install.stacks import Existing, Prepared, Stacks
 from quorumshift.names import BLUE_GREEN_DEPLOYMENTS, GUARDS
 from quorumshift.report.nodes import NodeRow, node_table
-from quorumshift.report.wrapping import folded, width
+from quorumshift.report.wrapping import width, wrap_with_prefix
 
 SLOW_DELETION = "AWS can take up to 45 minutes to delete the Lambda functions' network interfaces."
 _EXIT_CODES = {StackEnding.REFUSED: ExitCode.REFUSED, StackEnding.UNDONE: ExitCode.ROLLED_BACK}
@@ -142,7 +142,7 @@ class Installer:
         In text, the lines in ``notes`` come before ``message``. In JSON, ``details`` are added.
         """
         lines = [*node_table(nodes, width=width())] if nodes else []
-        lines += [*notes, *folded("", message, width())]
+        lines += [*notes, *wrap_with_prefix("", message, width())]
         document = {
             "ending": ending,
             "message": message,
@@ -158,7 +158,7 @@ class Installer:
         """Print each obstacle with the commands that remove it, and return the exit code."""
         lines = []
         for obstacle in obstacles:
-            lines += folded("", obstacle.reason, width())
+            lines += wrap_with_prefix("", obstacle.reason, width())
             lines += [f"  {command}" for command in obstacle.commands]
         details = to_json(tuple(obstacles))
         return self.end(

@@ -11,8 +11,8 @@ from quorumshift.adapters.aws.functions import call
 from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.cluster.observation import RaftRole, quorum
-from quorumshift.domain.data import table
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.names import KEEP
 from quorumshift.report.nodes import NodeRow
 
@@ -73,5 +73,5 @@ def wait_for_cluster(
 
 def _read_status(service: Service) -> ClusterStatus:
     status, nodes, deployment = look_at_cluster(service, None)
-    healthy = table(table(status, "cluster"), "evidence").get("healthy") or ()
+    healthy = get_mapping(get_mapping(status, "cluster"), "evidence").get("healthy") or ()
     return ClusterStatus(nodes, healthy, bool(deployment), status["trouble"])

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services, ServiceState
-from quorumshift.guard.model.state import Rejected, State
+from quorumshift.guard.model.state import GuardState, Rejected
 from quorumshift.guard.model.versions import Version, Versions, differ
 
 
@@ -27,14 +27,17 @@ class Change:
     """A hash of each service's new values; see ``ServiceState.edit_hash``."""
 
     @classmethod
-    def of_record(cls, record: Record, services: Services) -> Change:
+    def of_record(cls, record: DeploymentRecord, services: Services) -> Change:
         """Return what an execution has deployed so far."""
-        after = {name: record.tried[name] for name in record.tried.keys() & record.targets.keys()}
+        after = {
+            name: record.target_versions[name]
+            for name in record.target_versions.keys() & record.targets.keys()
+        }
         values = frozenset(record.edit_hashes(services).values())
         return cls(record.versions, after, frozenset(record.edits), values)
 
     @classmethod
-    def in_ecs(cls, state: State, services: Iterable[ServiceState]) -> Change:
+    def in_ecs(cls, state: GuardState, services: Iterable[ServiceState]) -> Change:
         """Return what ECS is deploying to these services, relative to the good version."""
         after: dict[str, Version] = {}
         settings: set[str] = set()
@@ -94,9 +97,9 @@ class Change:
         )
 
 
-def left_out(record: Record, services: Services) -> list[str]:
+def left_out(record: DeploymentRecord, services: Services) -> list[str]:
     """Return the services that a tool's finished deployment hasn't reached."""
-    if not record.foreign or record.rolls_back:
+    if not record.started_externally or record.rolls_back:
         return []
     change = Change.of_record(record, services)
     return [
@@ -106,7 +109,7 @@ def left_out(record: Record, services: Services) -> list[str]:
     ]
 
 
-def left_behind(state: State) -> dict[str, Version]:
+def left_behind(state: GuardState) -> dict[str, Version]:
     """Return the services that missed the last image update, each with what it should now run."""
     before = state.earlier[0].versions if state.earlier else {}
     good = {name: version for name, version in state.good.items() if name in before}

@@ -22,26 +22,28 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from quorumshift.domain.rules import Due
+from quorumshift.domain.rules import ReplacementReason
 from quorumshift.guard.decisions.change.comparison import Change
-from quorumshift.guard.model.events import Requested, Situation
-from quorumshift.guard.model.record import Record, Status
+from quorumshift.guard.model.events import Requested, TransitionContext
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import Services, deployment_ids, primaries, select
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.versions import differ
 
 _NEXT_RESTART_SECONDS = 90.0
 """A serial tool notices within a minute that a service is stable, and moves on."""
 
 
-def record_to_continue(state: State, event: Requested, situation: Situation) -> Record | None:
+def record_to_continue(
+    state: GuardState, event: Requested, situation: TransitionContext
+) -> DeploymentRecord | None:
     """Return the previous record if the requested execution continues its change."""
     last = state.record
     services = situation.services
     changed = state.changed(services)
     if last is None or not last.is_finished:
         return last if changed else None
-    if last.foreign and event.request.follow:
+    if last.started_externally and event.request.follow:
         return earlier_part(state, services, changed, situation.now)
     if last.due and event.due:  # the guard also restarts one service at a time for maintenance
         return earlier_part(state, services, [str(event.request.restart)], situation.now)
@@ -49,12 +51,14 @@ def record_to_continue(state: State, event: Requested, situation: Situation) -> 
 
 
 def earlier_part(
-    state: State, services: Services, names: Collection[str], now: float
-) -> Record | None:
+    state: GuardState, services: Services, names: Collection[str], now: float
+) -> DeploymentRecord | None:
     """Return the last record if it succeeded recently, and these other services get its change."""
     last = state.record
     watch = state.watch
-    if not (last and watch and watch.deployment == last.id and last.status is Status.SUCCEEDED):
+    if not (
+        last and watch and watch.deployment == last.id and last.status is RecordStatus.SUCCEEDED
+    ):
         return None
     is_recent = watch.failure or watch.is_on(now)
     if last.rolls_back or not (is_recent and names and last.targets.keys().isdisjoint(names)):
@@ -64,8 +68,13 @@ def earlier_part(
 
 
 def continue_change(
-    last: Record, new: Record, state: State, services: Services, *, automatic: bool
-) -> Record:
+    last: DeploymentRecord,
+    new: DeploymentRecord,
+    state: GuardState,
+    services: Services,
+    *,
+    automatic: bool,
+) -> DeploymentRecord:
     """Return the record of an execution that continues ``last``.
 
     Every field carries over unless it's listed here. ``new`` is the record that the request alone
@@ -77,20 +86,20 @@ def continue_change(
         id=new.id,
         after=new.after,
         began=new.began,
-        mark=new.mark,
+        metadata=new.metadata,
         before=new.before,
         versions=new.versions,
-        foreign=new.foreign,
+        started_externally=new.started_externally,
         restarts=new.restarts,
         due=new.due,
-        ungated=new.ungated,
+        ignores_alarms_and_freeze=new.ignores_alarms_and_freeze,
         ignores_freeze=new.ignores_freeze,
         irreversible=new.irreversible,
-        unfit=new.unfit,
+        unguardable_reason=new.unguardable_reason,
         lacks_snapshot=new.lacks_snapshot,
         snapshot_is_old=False,
         # These describe how the previous execution ended.
-        status=Status.RUNNING,
+        status=RecordStatus.RUNNING,
         ended_by=new.ended_by,
         message="",
         held_at=(),
@@ -116,26 +125,34 @@ def continue_change(
             # The finished services remain targets, so that a rollback covers them.
             targets={**last.targets, **new.targets},
             inherited=deployment_ids(last.targets.values()),
-            excused=tuple(sorted({*last.excused, *_failed_tasks(select(services, last.targets))})),
+            ignored_alarms_and_tasks=tuple(
+                sorted(
+                    {*last.ignored_alarms_and_tasks, *_failed_tasks(select(services, last.targets))}
+                )
+            ),
             skips=new.skips or record.skips,
         )
 
-    is_resume = new.foreign and not automatic
-    if not automatic or differ(change.after, last.tried):
+    is_resume = new.started_externally and not automatic
+    if not automatic or differ(change.after, last.target_versions):
         record = replace(record, paused="")  # the operator has acted, or this may be the fix
     if not is_resume:
         record = replace(record, skips=new.skips)  # they were only granted to that deployment
-    if not (new.foreign and last.holds(services)):
+    if not (new.started_externally and last.holds(services)):
         record = replace(record, withdrawn={})  # a newer deployment takes their place
     if not last.is_back_everywhere(services):
         record = replace(record, not_restored={})  # this isn't the same rollback any more
     # A failed deployment stays blocked unless the operator resumes it. Where ECS has already
     # completed it, it remains a target, and only its future failures count against a fix.
     settled = [service for service in services if not service.replaced]
-    bad = {*last.bad} - {*primaries(settled)} if automatic else set()
+    bad = {*last.failed_deployment_ids} - {*primaries(settled)} if automatic else set()
     if last.restarts_in_outage and differ(change.after, change.before):
         bad |= {*deployment_ids(last.targets.values())}  # failing restarts aren't part of the fix
-    rejudged = [service for service in settled if last.bad and service.primary.id in last.suspects]
+    rejudged = [
+        service
+        for service in settled
+        if last.failed_deployment_ids and service.primary.id in last.suspects
+    ]
     listed = {target.id for service in services for target in service.active_deployments}
     return replace(
         record,
@@ -144,10 +161,10 @@ def continue_change(
             for name, target in new.targets.items()
             if name not in record.withdrawn and target.id not in bad
         },
-        bad=tuple(sorted(bad)),
-        back=last.rollback_targets,
-        unproven=tuple(sorted(listed.intersection(last.suspects))),
-        excused=_failed_tasks(services if is_resume else rejudged),
+        failed_deployment_ids=tuple(sorted(bad)),
+        rollback_deployments=last.rollback_targets,
+        leftover_deployment_ids=tuple(sorted(listed.intersection(last.suspects))),
+        ignored_alarms_and_tasks=_failed_tasks(services if is_resume else rejudged),
         resumed=not automatic,
         # Nothing that an unfinished execution deployed counts as proven.
         inherited=(),
@@ -161,13 +178,17 @@ def _failed_tasks(services: Services) -> tuple[str, ...]:
     return tuple(task.arn for service in services for task in service.current if task.failure)
 
 
-def _bake_still_counts(last: Record, new: Record, state: State) -> bool:
+def _bake_still_counts(last: DeploymentRecord, new: DeploymentRecord, state: GuardState) -> bool:
     """Whether the previous execution's bake counts for the next service. It doesn't if a node has
     failed since.
 
     ECS doesn't show why a service is restarted, so two restarts only share a bake if one directly
     follows the other. When AWS retires tasks, there's time to bake each service.
     """
-    if state.watch is None or state.has_failed_late or Due.RETIRING in new.due.values():
+    if (
+        state.watch is None
+        or state.has_failed_late
+        or ReplacementReason.RETIRING in new.due.values()
+    ):
         return False
     return not last.only_restarts or new.began - state.watch.began <= _NEXT_RESTART_SECONDS

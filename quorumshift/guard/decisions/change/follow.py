@@ -6,38 +6,44 @@ from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions.change.irreversible import converts, is_irreversible
-from quorumshift.guard.model.events import Observed, Situation
-from quorumshift.guard.model.record import LAG_SECONDS, Record, Status
+from quorumshift.guard.model.events import Observed, TransitionContext
+from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import (
+    EcsDeploymentRef,
     Services,
     ServiceState,
-    Target,
     deployment_ids,
     primaries,
     primary_by_service,
     select,
 )
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.versions import differ
 
 
-def follow_ecs(state: State, record: Record, event: Observed, situation: Situation) -> Record:
+def follow_ecs(
+    state: GuardState, record: DeploymentRecord, event: Observed, situation: TransitionContext
+) -> DeploymentRecord:
     """Add the services that a tool has updated since the last poll, and detect a rollback or a
     competing deployment."""
     services = situation.services
-    if record.status is Status.ROLLING_BACK:
+    if record.status is RecordStatus.ROLLING_BACK:
         return _follow_rollback(state, record, services)
-    if record.status is not Status.RUNNING:
+    if record.status is not RecordStatus.RUNNING:
         return record
     if event.old_version_is_down:
         record = replace(record, old_version_was_down=True)
     changed = select(services, state.changed(services))
-    updated = [service for service in changed if service.primary.id not in record.bad]
+    updated = [
+        service for service in changed if service.primary.id not in record.failed_deployment_ids
+    ]
     for service in updated:
         if not _may_follow(record, service):
             return superseded(record, service.primary.name)
     targets = {**primary_by_service(updated), **record.targets, **event.shown}
-    record = replace(record, targets=targets, unfit=record.unfit or event.unfit)
+    record = replace(
+        record, targets=targets, unguardable_reason=record.unguardable_reason or event.unfit
+    )
 
     for service in select(services, targets):
         target = targets[service.name]
@@ -57,18 +63,20 @@ def follow_ecs(state: State, record: Record, event: Observed, situation: Situati
     return as_rollback(record) if _has_become_revert(state, record, services) else record
 
 
-def _may_follow(record: Record, service: ServiceState) -> bool:
+def _may_follow(record: DeploymentRecord, service: ServiceState) -> bool:
     """Whether this execution can take on the service's deployment. Restarts and rollbacks check no
     alarms, so they can't take on anything new. A fix also mustn't fail with failing restarts."""
     if record.restarts:
         return service.name == record.restarts
-    if record.foreign and not record.targets:
+    if record.started_externally and not record.targets:
         return False  # it was started for deployments that no longer exist
-    keeps_version = record.rolls_back or (record.foreign and record.restarts_in_outage)
+    keeps_version = record.rolls_back or (record.started_externally and record.restarts_in_outage)
     return not (keeps_version and record.good(service.name).differs(service.version))
 
 
-def _has_replaced_leftover(record: Record, service: ServiceState, target: Target) -> bool:
+def _has_replaced_leftover(
+    record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef
+) -> bool:
     """Whether the tool that started this execution has now reached a service with a leftover."""
     if target.id in record.inherited:
         # That service had finished. Sending it back to the good version undoes the whole change.
@@ -81,18 +89,18 @@ def _has_replaced_leftover(record: Record, service: ServiceState, target: Target
     return target.id in leftovers and has_own_target and not _is_by_ecs(record, service, target)
 
 
-def _is_by_ecs(record: Record, service: ServiceState, target: Target) -> bool:
+def _is_by_ecs(record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef) -> bool:
     """Whether ECS has rolled the target back, to the previous deployment or with a new one."""
     is_good = not record.good(service.name).differs(service.version)
     return service.primary.at < target.at or (is_good and bool(service.why_failed(target.id)))
 
 
 def _after_target_replaced(
-    record: Record, service: ServiceState, target: Target, services: Services
-) -> Record:
+    record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef, services: Services
+) -> DeploymentRecord:
     """Roll back if the service has returned to the good version. Otherwise this is superseded."""
     good = record.good(service.name)
-    tried = record.tried.get(service.name)
+    tried = record.target_versions.get(service.name)
     was_new = not good.is_same(tried) if tried else target.revision != good.revision
     is_reverted = was_new and record.is_back(service) and not record.only_restarts
     if not (is_reverted or _is_by_ecs(record, service, target)):
@@ -102,39 +110,43 @@ def _after_target_replaced(
     return rolling_back(replace(record, ended_by=EndedBy.ENGINE, message=why), services)
 
 
-def _has_become_revert(state: State, record: Record, services: Services) -> bool:
+def _has_become_revert(state: GuardState, record: DeploymentRecord, services: Services) -> bool:
     """Whether a serial tool has finished undoing an unfinished deployment. While some services
     still had that version, the execution had to be treated as a normal deployment."""
-    if not (record.foreign and record.follows_other_version(services)):
+    if not (record.started_externally and record.follows_other_version(services)):
         return False
     is_shown = record.shown_targets(services) == record.targets
     is_unpinning = any(map(state.asks_for_tag, services))
     return is_shown and record.is_back_everywhere(services) and not is_unpinning
 
 
-def _follow_rollback(state: State, record: Record, services: Services) -> Record:
+def _follow_rollback(
+    state: GuardState, record: DeploymentRecord, services: Services
+) -> DeploymentRecord:
     """Record which services are heading back, unless a new deployment supersedes the rollback."""
     for service in services:
         if state.asks_for_tag(service) or _supersedes_rollback(record, service):
             return superseded(record, service.primary.name)
     arrived = primary_by_service(filter(record.is_back, services))
-    return replace(record, back={**record.back, **arrived})
+    return replace(record, rollback_deployments={**record.rollback_deployments, **arrived})
 
 
-def _supersedes_rollback(record: Record, service: ServiceState) -> bool:
+def _supersedes_rollback(record: DeploymentRecord, service: ServiceState) -> bool:
     """Whether someone has deployed a third version during the rollback. The bad version doesn't
     count, because a serial tool may still be working through its services."""
     name = service.name
     primary = service.primary
     target = record.targets.get(name, primary)
-    rollback = record.back.get(name)
-    if primary.id in record.bad:
+    rollback = record.rollback_deployments.get(name)
+    if primary.id in record.failed_deployment_ids:
         return False
     if primary.at <= target.at:  # a service that it never reached may be getting the fix
         return record.restarts_in_outage and record.good(name).differs(service.version)
     if record.has_nothing_to_undo and rollback and not service.why_failed(rollback.id):
         return primary.at > rollback.at  # after a failed restart, another restart is the fix
-    is_bad = name in record.tried and record.tried[name].is_same(service.version)
+    is_bad = name in record.target_versions and record.target_versions[name].is_same(
+        service.version
+    )
     # ``back`` can include a team's deployment whose tag later resolved to a different image.
     is_rollback = primary == rollback and (primary.revision == record.before.get(name) or is_bad)
     if is_rollback or record.is_back(service):
@@ -144,46 +156,51 @@ def _supersedes_rollback(record: Record, service: ServiceState) -> bool:
     return rollback is not None and primary.at > rollback.at and not is_bad
 
 
-def with_tried_versions(record: Record, situation: Situation) -> Record:
+def with_tried_versions(record: DeploymentRecord, situation: TransitionContext) -> DeploymentRecord:
     """Record what the targets run: their digests, their edits, and whether they're irreversible."""
     for service in select(situation.services, record.forward_targets):
         name = service.name
         version = service.version
-        known = record.tried.get(name)
+        known = record.target_versions.get(name)
         if record.targets[name].id != version.deployment:
             continue
         if version.is_complete or not (known and known.deployment == version.deployment):
-            record = replace(record, tried={**record.tried, name: version})
+            record = replace(record, target_versions={**record.target_versions, name: version})
         if edits := service.edits(record.good(name)) - {*record.edits}:
             record = replace(record, edits=(*record.edits, *sorted(edits)))
         if is_irreversible(record, service, situation):
-            record = replace(record, mark=replace(record.mark, irreversible=True))
+            record = replace(record, metadata=replace(record.metadata, irreversible=True))
         if converts(record, service, situation) and service.started:
             record = replace(record, converted=record.converted or name)
     return record
 
 
-def superseded(record: Record, by: str) -> Record:
+def superseded(record: DeploymentRecord, by: str) -> DeploymentRecord:
     """End a record because another deployment has taken its place."""
-    return replace(record, status=Status.SUPERSEDED, message=by)
+    return replace(record, status=RecordStatus.SUPERSEDED, message=by)
 
 
-def as_rollback(record: Record) -> Record:
+def as_rollback(record: DeploymentRecord) -> DeploymentRecord:
     """Mark a running record whose own targets lead back to the good version. That's stored as
     ``ungated`` on a foreign record, which older releases understand."""
     if record.rolls_back:
         return record
-    mark = replace(record.mark, irreversible=False, approve=())
+    mark = replace(record.metadata, irreversible=False, approve=())
     return replace(
-        record, mark=mark, ungated=True, irreversible=False, lacks_snapshot="", paused=""
+        record,
+        metadata=mark,
+        ignores_alarms_and_freeze=True,
+        irreversible=False,
+        lacks_snapshot="",
+        paused="",
     )
 
 
-def rolling_back(record: Record, services: Services) -> Record:
+def rolling_back(record: DeploymentRecord, services: Services) -> DeploymentRecord:
     """Begin a record's rollback, and mark its targets as bad. If it deployed a new version, the
     targets that the team has already reverted are exempt."""
-    bad = dict.fromkeys((*record.bad, *deployment_ids(record.targets.values())))
-    if differ(record.tried, record.versions):
+    bad = dict.fromkeys((*record.failed_deployment_ids, *deployment_ids(record.targets.values())))
+    if differ(record.target_versions, record.versions):
         for reverted in primaries(filter(record.is_back, services)):
             bad.pop(reverted, None)
-    return replace(record, status=Status.ROLLING_BACK, bad=tuple(bad))
+    return replace(record, status=RecordStatus.ROLLING_BACK, failed_deployment_ids=tuple(bad))

@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.guard.decisions.change.comparison import left_behind
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import Services, ServiceState
-from quorumshift.guard.model.state import Earlier, State
+from quorumshift.guard.model.state import Earlier, GuardState
 from quorumshift.guard.model.versions import Version, Versions, differ
 
 _MOST_EARLIER, _MOST_IMAGES = 10, 500
 """Limits on the history, which keep the state within DynamoDB's 400 KB per item."""
 
 
-def accept_as_good(state: State, services: Services) -> State:
+def accept_as_good(state: GuardState, services: Services) -> GuardState:
     """Make what the services run the good version.
 
     The previous one becomes a rollback target, unless the team has just rolled back from it after
@@ -32,7 +32,7 @@ def accept_as_good(state: State, services: Services) -> State:
     return replace(state, good=running, earlier=tuple(earlier[:most]), watch=None)
 
 
-def reopen(state: State, last: Record) -> State:
+def reopen(state: GuardState, last: DeploymentRecord) -> GuardState:
     """Undo :func:`accept_as_good` for a change that turns out to have more services.
 
     If the change was replacing a version that had failed, that failure is recorded again.
@@ -47,7 +47,7 @@ def reopen(state: State, last: Record) -> State:
     return replace(state, good={**state.good, **last.versions}, earlier=earlier, watch=failed)
 
 
-def _only_catches_up(state: State, running: Versions) -> bool:
+def _only_catches_up(state: GuardState, running: Versions) -> bool:
     """Whether these versions only bring the last image update to services that had missed it."""
     behind = left_behind(state)
     return all(
@@ -57,7 +57,7 @@ def _only_catches_up(state: State, running: Versions) -> bool:
     )
 
 
-def _best_known_version(state: State, service: ServiceState) -> Version:
+def _best_known_version(state: GuardState, service: ServiceState) -> Version:
     """Return a service's version, using the stored digests if ECS no longer shows them. ECS
     forgets a stopped task after an hour."""
     version = service.version

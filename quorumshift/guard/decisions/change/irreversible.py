@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.guard.model.events import Situation
-from quorumshift.guard.model.record import Record
+from quorumshift.guard.model.events import TransitionContext
+from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import ServiceState
-from quorumshift.guard.model.versions import OneWay
+from quorumshift.guard.model.versions import IrreversibleUpgrades
 
-_REVERSIBLE = OneWay(images=(), numbers=0, at_first_start=False)
+_REVERSIBLE = IrreversibleUpgrades(images=(), numbers=0, at_first_start=False)
 
 
-def _rule(situation: Situation) -> OneWay:
+def _rule(situation: TransitionContext) -> IrreversibleUpgrades:
     return situation.one_way or _REVERSIBLE
 
 
-def is_irreversible(record: Record, service: ServiceState, situation: Situation) -> bool:
+def is_irreversible(
+    record: DeploymentRecord, service: ServiceState, situation: TransitionContext
+) -> bool:
     """Whether the request or the server's upgrade rules make this service's update irreversible."""
     good = record.good(service.name)
     version = service.version
@@ -24,7 +26,7 @@ def is_irreversible(record: Record, service: ServiceState, situation: Situation)
     return is_new and (record.irreversible or _rule(situation).covers(good, version))
 
 
-def converts(record: Record, service: ServiceState, situation: Situation) -> bool:
+def converts(record: DeploymentRecord, service: ServiceState, situation: TransitionContext) -> bool:
     """Whether this service's node converts its data as soon as the new version starts. A managed
     member starts with an empty directory, so only a static one has data to convert."""
     rule = _rule(situation)
@@ -33,7 +35,7 @@ def converts(record: Record, service: ServiceState, situation: Situation) -> boo
     return has_data and at_first_start and is_irreversible(record, service, situation)
 
 
-def converted_service(record: Record, situation: Situation) -> str:
+def converted_service(record: DeploymentRecord, situation: TransitionContext) -> str:
     """Return a service that has converted its data, or might before ECS acts on a rollback."""
     starting = (
         service.name
@@ -49,7 +51,7 @@ def _is_starting(service: ServiceState) -> bool:
     return bool(service.current) or not service.wanted
 
 
-def why_no_way_back(record: Record, situation: Situation) -> str:
+def why_no_way_back(record: DeploymentRecord, situation: TransitionContext) -> str:
     """Return why the old version couldn't start after a rollback, or an empty string."""
     if converted := converted_service(record, situation):
         store = "database" if _rule(situation).external_data else "volume"

@@ -11,15 +11,17 @@ from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions.change.comparison import Change
-from quorumshift.guard.model.record import Record, Status
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import Services, deployment_ids, select
-from quorumshift.guard.model.state import Rejected, State
+from quorumshift.guard.model.state import GuardState, Rejected
 from quorumshift.guard.model.versions import differ
 
 MOST_TRIES = 2
 
 
-def remember(known: Rejected | None, record: Record, services: Services) -> Rejected | None:
+def remember(
+    known: Rejected | None, record: DeploymentRecord, services: Services
+) -> Rejected | None:
     """Return the rejected version after this record's latest event.
 
     Only an automatic rollback uses up an attempt. A successful deployment clears the memory if it
@@ -27,9 +29,12 @@ def remember(known: Rejected | None, record: Record, services: Services) -> Reje
     """
     if not record.forward_targets or record.restarts or (known and known.last == record.id):
         return known
-    if known and record.status is Status.SUCCEEDED:
+    if known and record.status is RecordStatus.SUCCEEDED:
         return None if record.targets.keys() & {*(known.failed_in or record.targets)} else known
-    if not (record.foreign and record.ended_by) or record.status is Status.SUPERSEDED:
+    if (
+        not (record.started_externally and record.ended_by)
+        or record.status is RecordStatus.SUPERSEDED
+    ):
         return known
     change = Change.of_record(record, services)
     if not differ(change.after, change.before):
@@ -43,15 +48,18 @@ def remember(known: Rejected | None, record: Record, services: Services) -> Reje
 
 
 def mark_repeat(
-    state: State, record: Record, unfinished: Record | None, services: Services
-) -> Record:
+    state: GuardState,
+    record: DeploymentRecord,
+    unfinished: DeploymentRecord | None,
+    services: Services,
+) -> DeploymentRecord:
     """Mark a new record that deploys the rejected version again. The deployments that a hold left
     behind aren't a new attempt."""
     rejected = state.rejected
     if rejected is None or record.rolls_back:
         return record
     leftovers = {}
-    if unfinished and (unfinished.status is Status.HELD or unfinished.rolls_back):
+    if unfinished and (unfinished.status is RecordStatus.HELD or unfinished.rolls_back):
         leftovers = dict(record.targets.items() & unfinished.targets.items())
     change = Change.in_ecs(state, select(services, record.targets.keys() - leftovers.keys()))
     if not change.repeats(rejected):
@@ -64,7 +72,7 @@ def mark_repeat(
     )
 
 
-def _services_with_tasks(record: Record, services: Services) -> tuple[str, ...]:
+def _services_with_tasks(record: DeploymentRecord, services: Services) -> tuple[str, ...]:
     """Return the services in which ECS has started a task for this record."""
     targets = deployment_ids(record.targets.values())
     return tuple(service.name for service in services if service.tasks_of(*targets))

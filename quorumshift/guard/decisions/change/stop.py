@@ -20,31 +20,51 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions import watch
 from quorumshift.guard.decisions.change.follow import rolling_back
 from quorumshift.guard.decisions.change.irreversible import converted_service, why_no_way_back
-from quorumshift.guard.model.events import Condemned, Expiring, Outcome, Situation, Stopped, Stuck
-from quorumshift.guard.model.record import Record, Status
+from quorumshift.guard.model.events import (
+    Expiring,
+    FailureDetected,
+    Outcome,
+    Stopped,
+    Stuck,
+    TransitionContext,
+)
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import (
     ServiceState,
     deployment_ids,
+    find_unfinished_deployments,
     primaries,
     primary_by_service,
-    unsettled,
 )
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 
-def on_condemned(state: State, record: Record, event: Condemned, situation: Situation) -> Outcome:
+def on_condemned(
+    state: GuardState,
+    record: DeploymentRecord,
+    event: FailureDetected,
+    situation: TransitionContext,
+) -> Outcome:
     """Roll a failed deployment back, or hold it if that isn't allowed or wouldn't help."""
     services = situation.services
-    if record.status is Status.SUPERSEDED:
+    if record.status is RecordStatus.SUPERSEDED:
         return with_record(state, record)
     unlock = state.unlocked(situation.now)
-    may_roll_back = not record.foreign or situation.roll_back_others
-    has_turned = record.status is Status.ROLLING_BACK
+    may_roll_back = not record.started_externally or situation.roll_back_others
+    has_turned = record.status is RecordStatus.ROLLING_BACK
     if has_turned and (unlock or not may_roll_back) and not why_no_way_back(record, situation):
         # ECS or the team is rolling back. Trust their deployments until a task shows otherwise.
-        theirs = (service for service in services if service.primary.id not in record.bad)
+        theirs = (
+            service
+            for service in services
+            if service.primary.id not in record.failed_deployment_ids
+        )
         return with_record(
-            state, replace(record, back={**primary_by_service(theirs), **record.back})
+            state,
+            replace(
+                record,
+                rollback_deployments={**primary_by_service(theirs), **record.rollback_deployments},
+            ),
         )
 
     cause = EndedBy.NOTHING if event.blameless else EndedBy.CHECK
@@ -60,7 +80,12 @@ def on_condemned(state: State, record: Record, event: Condemned, situation: Situ
     return with_record(state, held(record, situation, event.why))
 
 
-def _rollback_helps(state: State, record: Record, event: Condemned, situation: Situation) -> bool:
+def _rollback_helps(
+    state: GuardState,
+    record: DeploymentRecord,
+    event: FailureDetected,
+    situation: TransitionContext,
+) -> bool:
     """Whether a rollback would leave the cluster better off than a hold."""
     if situation.has_twins or (event.urgent and not record.rolls_back):
         return True
@@ -69,9 +94,11 @@ def _rollback_helps(state: State, record: Record, event: Condemned, situation: S
     return record.has_way_back(situation.services) and not (was_failing and event.of_cluster)
 
 
-def on_stuck(state: State, record: Record, event: Stuck, situation: Situation) -> Outcome:
+def on_stuck(
+    state: GuardState, record: DeploymentRecord, event: Stuck, situation: TransitionContext
+) -> Outcome:
     """Hold a deployment or a rollback that can't continue."""
-    if record.status is Status.ROLLING_BACK:
+    if record.status is RecordStatus.ROLLING_BACK:
         if event.overdue:  # someone stopped the deployment just before its deadline
             return with_record(state, record)
         if record.is_back_everywhere(situation.services):
@@ -80,14 +107,18 @@ def on_stuck(state: State, record: Record, event: Stuck, situation: Situation) -
     return with_record(state, replace(record, overdue=event.overdue))
 
 
-def _with_good_version_failing(state: State, record: Record, situation: Situation) -> State:
+def _with_good_version_failing(
+    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+) -> GuardState:
     """Record that new tasks fail on the good version too."""
     new_watch = watch.begun(record, situation.services, situation.now, no_way_back=True)
     failed = replace(new_watch, failure=record.message or "a new task failed")
     return state if state.has_failed_late else replace(state, watch=failed)
 
 
-def on_expiring(state: State, record: Record, event: Expiring, situation: Situation) -> Outcome:
+def on_expiring(
+    state: GuardState, record: DeploymentRecord, event: Expiring, situation: TransitionContext
+) -> Outcome:
     """Act before locks that ECS won't renew expire, at which point it would stop every old task.
 
     A deployment that hasn't failed, or can't be rolled back, is *withdrawn*: ECS cancels it in the
@@ -99,10 +130,10 @@ def on_expiring(state: State, record: Record, event: Expiring, situation: Situat
         return on_stuck(state, record, stuck, situation)
     waiting = [service for service in situation.services if service.replaced]
     is_untouched = all(_count_old_tasks(record, service) >= service.desired for service in waiting)
-    has_not_failed = record.status is Status.RUNNING or record.only_waits
+    has_not_failed = record.status is RecordStatus.RUNNING or record.only_waits
     can_withdraw = has_not_failed and is_untouched and not (record.withdrawn and waiting)
     if not (can_withdraw or why_no_way_back(record, situation)):
-        urgent = Condemned(record.id, event.why, urgent=True, blameless=True)
+        urgent = FailureDetected(record.id, event.why, urgent=True, blameless=True)
         return on_condemned(state, record, urgent, situation)
     withdrawn = {
         service.name: service.version
@@ -115,7 +146,7 @@ def on_expiring(state: State, record: Record, event: Expiring, situation: Situat
     return Outcome(replace(state, record=record), withdraws=tuple(withdrawn))
 
 
-def _count_old_tasks(record: Record, service: ServiceState) -> int:
+def _count_old_tasks(record: DeploymentRecord, service: ServiceState) -> int:
     """Count the tasks of the good version that ECS's built-in rollback would keep."""
     good = record.good(service.name).deployment
     fallback = service.fallback
@@ -124,7 +155,9 @@ def _count_old_tasks(record: Record, service: ServiceState) -> int:
     return sum(task.version.deployment == good for task in service.wanted)
 
 
-def on_stopped(state: State, record: Record, event: Stopped, situation: Situation) -> Outcome:
+def on_stopped(
+    state: GuardState, record: DeploymentRecord, event: Stopped, situation: TransitionContext
+) -> Outcome:
     """Roll back at the operator's request, or refuse if that's impossible."""
     if (why := why_no_way_back(record, situation)) and not event.preempted:
         return Outcome(state, refusal=why)
@@ -132,7 +165,9 @@ def on_stopped(state: State, record: Record, event: Stopped, situation: Situatio
     return roll_back_or_hold(state, record, situation)
 
 
-def roll_back_or_hold(state: State, record: Record, situation: Situation) -> Outcome:
+def roll_back_or_hold(
+    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+) -> Outcome:
     """Begin the rollback, or hold the deployment if the old version couldn't start."""
     if why := why_no_way_back(record, situation):
         converted = converted_service(record, situation)
@@ -141,8 +176,12 @@ def roll_back_or_hold(state: State, record: Record, situation: Situation) -> Out
     ahead = primary_by_service(record.not_back(situation.services))
     record = replace(
         record,
-        bad=(*record.bad, *deployment_ids(ahead.values())),
-        back={name: target for name, target in record.back.items() if name not in ahead},
+        failed_deployment_ids=(*record.failed_deployment_ids, *deployment_ids(ahead.values())),
+        rollback_deployments={
+            name: target
+            for name, target in record.rollback_deployments.items()
+            if name not in ahead
+        },
         image_gone=False,
         overdue=False,
         withdrawn={},
@@ -151,29 +190,35 @@ def roll_back_or_hold(state: State, record: Record, situation: Situation) -> Out
     return Outcome(replace(state, record=record, pins={}), rolls_back=True)
 
 
-def _hold_instead(state: State, record: Record, situation: Situation, reason: str) -> Outcome:
+def _hold_instead(
+    state: GuardState, record: DeploymentRecord, situation: TransitionContext, reason: str
+) -> Outcome:
     why = f"{record.message.rstrip('. ')}. The deployment was not rolled back because {reason}"
     return with_record(state, held(record, situation, why))
 
 
-def held(record: Record, situation: Situation, why: str, *, frozen: bool = False) -> Record:
+def held(
+    record: DeploymentRecord, situation: TransitionContext, why: str, *, frozen: bool = False
+) -> DeploymentRecord:
     """Hold a record. Its unfinished deployments are marked as bad, so that no later execution gives
     them a node unless the operator resumes. A hold for a freeze ends automatically."""
     services = situation.services
-    bad = {*record.bad}
+    bad = {*record.failed_deployment_ids}
     if not frozen:
         bad |= {*deployment_ids(record.forward_targets.values())}
         bad |= {*primaries(record.not_back(services))}
     return replace(
         record,
-        status=Status.HELD,
+        status=RecordStatus.HELD,
         message=why,
         held_at=primaries(services),
-        bad=tuple(sorted(bad.intersection(deployment_ids(unsettled(services).values())))),
+        failed_deployment_ids=tuple(
+            sorted(bad.intersection(deployment_ids(find_unfinished_deployments(services).values())))
+        ),
         frozen=frozen,
     )
 
 
-def with_record(state: State, record: Record) -> Outcome:
+def with_record(state: GuardState, record: DeploymentRecord) -> Outcome:
     """Return an outcome that only stores this record."""
     return Outcome(replace(state, record=record))

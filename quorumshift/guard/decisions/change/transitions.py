@@ -22,35 +22,35 @@ from quorumshift.guard.decisions.change.stop import (
 from quorumshift.guard.model.events import (
     AtRest,
     Completed,
-    Condemned,
     Event,
     Expiring,
+    FailureDetected,
     Observed,
     OfDeployment,
     Orphaned,
     Outcome,
     Paused,
     Requested,
-    Situation,
     Skipping,
     SnapshotOutdated,
     SnapshotTried,
     Stopped,
     Straggling,
     Stuck,
+    TransitionContext,
     Unlocked,
     Unwatched,
     Updated,
 )
-from quorumshift.guard.model.record import Record, Status
-from quorumshift.guard.model.services import Services, unsettled, versions_of
-from quorumshift.guard.model.state import State, Watch
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
+from quorumshift.guard.model.services import Services, find_unfinished_deployments, versions_of
+from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.model.versions import differ
 
 ORPHANED = "its Step Functions execution ended unexpectedly"
 
 
-def advance(state: State, event: Event, situation: Situation) -> Outcome:
+def advance(state: GuardState, event: Event, situation: TransitionContext) -> Outcome:
     """Return the state after an event. A Lambda retry may deliver the same event twice."""
     if isinstance(event, Unlocked):
         return Outcome(replace(state, unlock=event.unlock))
@@ -78,7 +78,7 @@ def advance(state: State, event: Event, situation: Situation) -> Outcome:
 
 
 def _on_deployment_event(
-    state: State, record: Record, event: OfDeployment, situation: Situation
+    state: GuardState, record: DeploymentRecord, event: OfDeployment, situation: TransitionContext
 ) -> Outcome:
     """Apply an event to the newest record. One that doesn't fit its status changes nothing."""
     if isinstance(event, Updated):
@@ -91,7 +91,7 @@ def _on_deployment_event(
         case Completed() if record.is_open:
             baked = tuple(dict.fromkeys((*record.baked, *event.baked)))
             return Outcome(_on_completed(state, replace(record, baked=baked), situation))
-        case Condemned() if record.is_open or event.urgent or record.only_waits:
+        case FailureDetected() if record.is_open or event.urgent or record.only_waits:
             record = follow_ecs(state, record, Observed(record.id), situation)
             return on_condemned(state, record, event, situation)
         case Stuck() if record.is_open:
@@ -102,10 +102,10 @@ def _on_deployment_event(
             return on_stopped(state, record, event, situation)
         case Paused() | Skipping() | SnapshotTried():
             record = _with_gates(record, event)
-        case SnapshotOutdated() if record.status is Status.RUNNING:
+        case SnapshotOutdated() if record.status is RecordStatus.RUNNING:
             why = "the previous snapshot became outdated while the deployment was waiting"
             record = replace(record, lacks_snapshot=why, snapshot_is_old=True)
-        case Straggling() if record.status is Status.ROLLING_BACK:
+        case Straggling() if record.status is RecordStatus.ROLLING_BACK:
             if not state.unlocked(situation.now):
                 return roll_back_or_hold(state, record, situation)
         case Orphaned() if record.is_open:
@@ -113,7 +113,7 @@ def _on_deployment_event(
     return with_record(state, record)
 
 
-def _on_updated(state: State, record: Record, event: Updated) -> State:
+def _on_updated(state: GuardState, record: DeploymentRecord, event: Updated) -> GuardState:
     """Record the deployments that the guard has started, forward or back."""
     omitted = {name: settings for name, settings in event.omitted.items() if settings}
     record = replace(record, not_restored={**record.not_restored, **omitted})
@@ -126,17 +126,19 @@ def _on_updated(state: State, record: Record, event: Updated) -> State:
     record = replace(
         record,
         before={**record.before, **revisions},
-        back={**record.back, **event.targets},
+        rollback_deployments={**record.rollback_deployments, **event.targets},
         versions={**record.versions, **reachable},
     )
     pins = sorted((*state.pins.items(), *event.targets.items()), key=lambda pin: pin[1].at)
     return replace(state, record=record, good={**state.good, **reachable}, pins=dict(pins))
 
 
-def _with_gates(record: Record, event: Paused | Skipping | SnapshotTried) -> Record:
+def _with_gates(
+    record: DeploymentRecord, event: Paused | Skipping | SnapshotTried
+) -> DeploymentRecord:
     """Record a pause, a skipped rule, or the result of a snapshot."""
     if isinstance(event, Paused):
-        return replace(record, paused=event.by) if record.status is Status.RUNNING else record
+        return replace(record, paused=event.by) if record.status is RecordStatus.RUNNING else record
     if isinstance(event, SnapshotTried):
         return replace(
             record, lacks_snapshot=record.lacks_snapshot and event.error, snapshot_is_old=False
@@ -146,11 +148,13 @@ def _with_gates(record: Record, event: Paused | Skipping | SnapshotTried) -> Rec
     return replace(record, skips=tuple(dict.fromkeys((*record.skips, event.rule))))
 
 
-def _on_orphaned(state: State, record: Record, event: Orphaned, situation: Situation) -> Outcome:
+def _on_orphaned(
+    state: GuardState, record: DeploymentRecord, event: Orphaned, situation: TransitionContext
+) -> Outcome:
     """Close a record whose execution has ended without doing so, based on what ECS shows."""
     services = situation.services
-    deploying = unsettled(services)
-    if record.status is Status.ROLLING_BACK:
+    deploying = find_unfinished_deployments(services)
+    if record.status is RecordStatus.ROLLING_BACK:
         if _lacks_service_settings(record, services):
             return roll_back_or_hold(state, record, situation)
         is_current = False
@@ -167,10 +171,12 @@ def _on_orphaned(state: State, record: Record, event: Orphaned, situation: Situa
         return with_record(state, superseded(record, "a later execution"))
     if event.needs_new_tasks and not situation.has_twins:
         return on_stuck(state, record, Stuck(record.id, ORPHANED, overdue=True), situation)
-    return on_condemned(state, record, Condemned(record.id, ORPHANED, blameless=True), situation)
+    return on_condemned(
+        state, record, FailureDetected(record.id, ORPHANED, blameless=True), situation
+    )
 
 
-def _lacks_service_settings(record: Record, services: Services) -> bool:
+def _lacks_service_settings(record: DeploymentRecord, services: Services) -> bool:
     """Whether a rollback has only restored a task definition, as the 0.4.0 CLI's ``stop`` does."""
     return record.ended_by is EndedBy.REQUEST and any(
         record.was_sent_back(service) and record.good(service.name).setup_differs(service.version)
@@ -178,9 +184,15 @@ def _lacks_service_settings(record: Record, services: Services) -> bool:
     )
 
 
-def _on_completed(state: State, record: Record, situation: Situation) -> State:
+def _on_completed(
+    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+) -> GuardState:
     """End a deployment or rollback, take what runs as the good version, and watch it."""
-    status = Status.SUCCEEDED if record.status is Status.RUNNING else Status.ROLLED_BACK
+    status = (
+        RecordStatus.SUCCEEDED
+        if record.status is RecordStatus.RUNNING
+        else RecordStatus.ROLLED_BACK
+    )
     next_watch = _watch_after(state, record, situation)
     ended = replace(record, status=status)
     return replace(
@@ -188,7 +200,9 @@ def _on_completed(state: State, record: Record, situation: Situation) -> State:
     ).with_good_versions(situation.services)
 
 
-def _watch_after(state: State, record: Record, situation: Situation) -> Watch | None:
+def _watch_after(
+    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+) -> Watch | None:
     """Return the watch over the tasks that a finished execution started. If the version didn't
     change, an active watch is extended. A rollback doesn't clear an earlier failure."""
     last_watch = state.watch
@@ -207,7 +221,7 @@ def _watch_after(state: State, record: Record, situation: Situation) -> Watch | 
     return new_watch
 
 
-def _on_at_rest(state: State, event: AtRest, situation: Situation) -> State:
+def _on_at_rest(state: GuardState, event: AtRest, situation: TransitionContext) -> GuardState:
     """Update the good version and the watch while no deployment is open. A held version that has
     reached every node and stays healthy becomes the good version."""
     record = state.record

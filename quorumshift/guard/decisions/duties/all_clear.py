@@ -13,34 +13,34 @@ from quorumshift.guard.decisions.duties.backups import is_missing
 from quorumshift.guard.decisions.gaps import gaps_of, is_hold
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Action, Rewrite
-from quorumshift.guard.model.alerts import Kind
+from quorumshift.guard.model.alerts import AlertKind
+from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.journals import Journal
-from quorumshift.guard.model.knowledge import Knowledge
-from quorumshift.guard.model.notifications import Over
-from quorumshift.guard.model.plan import Plan
+from quorumshift.guard.model.loop_context import LoopContext
+from quorumshift.guard.model.notifications import ResolveAlert
 
 
-def _serves(known: Knowledge) -> bool:
+def _serves(known: LoopContext) -> bool:
     """Whether enough nodes are seen healthy. To see no outage is not enough: we may see nothing."""
     tolerance = known.observation.tolerance
     return tolerance is not None and tolerance >= 0 and not is_down(known.observation, known.limits)
 
 
-def _no_voter_fails(known: Knowledge) -> bool:
+def _no_voter_fails(known: LoopContext) -> bool:
     """Whether the cluster is whole, and the watch has forgotten its failure."""
     facts = known.observation.facts
     is_whole = len(facts.health.healthy) >= facts.observation.desired_voters
     return is_whole and _serves(known) and not known.observation.state.has_failed_late
 
 
-def _is_guarded(known: Knowledge) -> bool:
+def _is_guarded(known: LoopContext) -> bool:
     """Whether no gap is left, not even one that only the last observation shows. Stopped nodes
     show none, so the cluster must also serve, with no node unlocked."""
     gaps = (*known.notes.gaps, *gaps_of(known.observation, known.limits))
     return all(map(is_hold, gaps)) and _serves(known) and not known.observation.unlock
 
 
-def _hold_has_ended(known: Knowledge) -> bool:
+def _hold_has_ended(known: LoopContext) -> bool:
     """Whether nothing is held. A hold with nothing to undo leaves no service unfinished, and lasts
     until the next deployment."""
     observation = known.observation
@@ -49,7 +49,7 @@ def _hold_has_ended(known: Knowledge) -> bool:
     return not (on_hold(observation) or awaits_fix)
 
 
-_IS_OVER: dict[Kind, Callable[[Knowledge], bool]] = {
+_IS_OVER: dict[AlertKind, Callable[[LoopContext], bool]] = {
     alerts.OUTAGE: _serves,
     alerts.FAILED_LATE: _no_voter_fails,
     alerts.NOT_GUARDED: _is_guarded,
@@ -59,19 +59,19 @@ _IS_OVER: dict[Kind, Callable[[Knowledge], bool]] = {
 }
 
 
-def report_ends(known: Knowledge) -> Plan:
+def report_ends(known: LoopContext) -> DutyResult:
     """Send the all-clear of each trouble that is over."""
-    return Plan(known, _all_clears(known, _IS_OVER))
+    return DutyResult(known, _all_clears(known, _IS_OVER))
 
 
-def report_end_of_outage(known: Knowledge) -> Plan | None:
+def report_end_of_outage(known: LoopContext) -> DutyResult | None:
     """Send the all-clear of an outage that the repair loop has seen, ahead of the schedule."""
     if known.poll.memory.down_since is None or not _serves(known):
         return None
-    return Plan(known, _all_clears(known, [alerts.OUTAGE]))
+    return DutyResult(known, _all_clears(known, [alerts.OUTAGE]))
 
 
-def _all_clears(known: Knowledge, kinds: Iterable[Kind]) -> list[Action]:
+def _all_clears(known: LoopContext, kinds: Iterable[AlertKind]) -> list[Action]:
     """Return the messages about those of these troubles that are over. One that was reported during
     this invocation may be newer than what we have read."""
     observation = known.observation
@@ -82,5 +82,7 @@ def _all_clears(known: Knowledge, kinds: Iterable[Kind]) -> list[Action]:
         if kind.event in since and _IS_OVER[kind](known):
             if kind is alerts.OUTAGE:  # the next one must not wait for its reminder
                 actions.append(Rewrite(Journal.OUTAGES, ()))
-            actions.append(Over(kind, since[kind.event], what_to_do(observation, known.limits)))
+            actions.append(
+                ResolveAlert(kind, since[kind.event], what_to_do(observation, known.limits))
+            )
     return actions

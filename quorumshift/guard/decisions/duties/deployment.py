@@ -15,6 +15,7 @@ from quorumshift.guard.decisions.duties.steps import table_answers
 from quorumshift.guard.decisions.labels import in_names
 from quorumshift.guard.decisions.rules import row_of
 from quorumshift.guard.model.actions import AddEvidence, CheckNode, Deploy, RegisterUnpinned
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
 from quorumshift.guard.model.events import (
     SnapshotOutdated,
     SnapshotTried,
@@ -22,17 +23,16 @@ from quorumshift.guard.model.events import (
     Straggling,
     Updated,
 )
-from quorumshift.guard.model.knowledge import Knowledge
-from quorumshift.guard.model.memory import WAIT, Poll
+from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.moves import Decision
-from quorumshift.guard.model.plan import Plan, Save, Then
-from quorumshift.guard.model.record import Status
+from quorumshift.guard.model.poll_state import WAIT, PollState
+from quorumshift.guard.model.record import RecordStatus
 
 _MOST_EARLY = 60
 """How many polls of an execution may end before their time."""
 
 
-def store_snapshot(known: Knowledge) -> Plan | None:
+def store_snapshot(known: LoopContext) -> DutyResult | None:
     """Store what ``SaveSnapshotAgain`` has found. Its own function may not write the table."""
     cache = known.poll.cache
     snapshot = known.invocation.snapshot
@@ -40,10 +40,10 @@ def store_snapshot(known: Knowledge) -> Plan | None:
         return None
     if cache.record.lacks_snapshot in ("", snapshot.error):
         return None
-    return Plan(known, change=SnapshotTried(cache.record.id, snapshot.error))
+    return DutyResult(known, change=SnapshotTried(cache.record.id, snapshot.error))
 
 
-def outdate_snapshot(known: Knowledge) -> Plan | None:
+def outdate_snapshot(known: LoopContext) -> DutyResult | None:
     """Ask for a new snapshot if the first node waits for people or a freeze, which may take
     hours."""
     poll = known.poll
@@ -53,21 +53,25 @@ def outdate_snapshot(known: Knowledge) -> Plan | None:
     if not row_of(poll.rule).until_deadline or snapshots.has_begun(poll):
         return None
     poll = replace(poll, memory=replace(poll.memory, outdated_snapshot=snapshot.at))
-    return Plan(replace(known, poll=poll), change=SnapshotOutdated(poll.deployment.id))
+    return DutyResult(replace(known, poll=poll), change=SnapshotOutdated(poll.deployment.id))
 
 
-def obey_older_stop(known: Knowledge) -> Plan | None:
+def obey_older_stop(known: LoopContext) -> DutyResult | None:
     """Roll the deployment back if a command of an older release has stopped it. To ECS that stop is
     a deployment which supersedes ours. It is looked for in the first round alone."""
     cache = known.poll.cache
     if not cache or known.poll.at != known.invocation.first.at:
         return None
-    if cache.record.unproven and cache.record.status is Status.RUNNING and known.older_stop:
-        return Plan(known, change=Stopped(cache.record.id))
+    if (
+        cache.record.leftover_deployment_ids
+        and cache.record.status is RecordStatus.RUNNING
+        and known.older_stop
+    ):
+        return DutyResult(known, change=Stopped(cache.record.id))
     return None
 
 
-def decide_and_save(known: Knowledge) -> Plan:
+def decide_and_save(known: LoopContext) -> DutyResult:
     """Make this round's decision about the nodes, and save its state. If it would do more than wait
     on tasks from the cache, read them first. Before a node is given up, a table that has failed is
     asked once more: the operator may have paused the deployment."""
@@ -84,12 +88,12 @@ def decide_and_save(known: Knowledge) -> Plan:
     if needs_tasks or needs_table:
         last = replace(last, checks=poll.checks, cluster=poll.cluster)
         known = replace(known, poll=last, must_be_thorough=True, must_ask_table=needs_table)
-        return Plan(known.without(Knowledge.polled), then=Then.SAME_DUTY)
+        return DutyResult(known.without(LoopContext.polled), then=LoopControl.SAME_DUTY)
     known = replace(known, poll=last, decision=replace(decision, poll=poll))
-    return Plan(known, change=Save(decision.state, over=polled.stored))
+    return DutyResult(known, change=Save(decision.state, over=polled.stored))
 
 
-def _begins_node(decision: Decision, known: Knowledge) -> bool:
+def _begins_node(decision: Decision, known: LoopContext) -> bool:
     """Whether the step begins the replacement of a node, which a pause would hold. The later steps
     of a swap must not wait, because its new voter has no lock yet."""
     step = decision.move.step
@@ -100,11 +104,13 @@ def _begins_node(decision: Decision, known: Knowledge) -> bool:
     return step.kind is (StepKind.REMOVE if known.limits.votes_by_itself else StepKind.ADMIT)
 
 
-def adopt_decision(known: Knowledge) -> Plan:
+def adopt_decision(known: LoopContext) -> DutyResult:
     """Go on with the decision, unless it ends the polls or another actor has saved first."""
     if not (saved := known.applied):
-        poll = replace(known.poll, meaning=WAIT)
-        return Plan(replace(known, poll=poll, pause=pacing.SOON), then=Then.LAST_DUTY)
+        poll = replace(known.poll, assessment=WAIT)
+        return DutyResult(
+            replace(known, poll=poll, next_round_seconds=pacing.SOON), then=LoopControl.LAST_DUTY
+        )
     polled = known.polled
     cache = polled.cache
     if polled.stored or known.decision.state != polled.state:
@@ -112,23 +118,28 @@ def adopt_decision(known: Knowledge) -> Plan:
     if polled.stored and saved.unsaved:
         cache = pacing.without_table(cache, known.now)
     known = replace(known, poll=replace(known.decision.poll, cache=cache))
-    known = known.with_reading(Knowledge.observation, polled.observation)
-    known = known.with_reading(Knowledge.identity, cache.identity)
-    return Plan(known, then=Then.NEXT_DUTY if known.poll.meaning == WAIT else Then.LAST_DUTY)
+    known = known.with_input(LoopContext.observation, polled.observation)
+    known = known.with_input(LoopContext.identity, cache.identity)
+    return DutyResult(
+        known,
+        then=LoopControl.NEXT_DUTY if known.poll.assessment == WAIT else LoopControl.LAST_DUTY,
+    )
 
 
-def roll_back_stragglers(known: Knowledge) -> Plan | None:
+def roll_back_stragglers(known: LoopContext) -> DutyResult | None:
     """Send back the services that have got the bad version since the rollback began."""
-    if not known.decision.rolls_back:
+    if not known.decision.starts_rollback:
         return None
-    return Plan(known, change=Straggling(known.poll.deployment.id))
+    return DutyResult(known, change=Straggling(known.poll.deployment.id))
 
 
-def unpin_services(known: Knowledge) -> Plan | None:
+def unpin_services(known: LoopContext) -> DutyResult | None:
     """Deploy the team's tags to each service that asks for them, and record each deployment."""
     if deployed := known.notes.deployed:
         known = known.with_notes(replace(known.notes, deployed={}))
-        return Plan(known, change=Updated(known.poll.deployment.id, deployed), then=Then.SAME_DUTY)
+        return DutyResult(
+            known, change=Updated(known.poll.deployment.id, deployed), then=LoopControl.SAME_DUTY
+        )
     if not known.decision.unpins:
         return None
     name, *others = known.decision.unpins
@@ -137,14 +148,14 @@ def unpin_services(known: Knowledge) -> Plan | None:
         RegisterUnpinned(service.primary.revision), node=name, why=known.decision.move.reason
     )
     known = replace(known, decision=replace(known.decision, unpins=tuple(others)))
-    return Plan(known, [deploy], then=Then.SAME_DUTY)
+    return DutyResult(known, [deploy], then=LoopControl.SAME_DUTY)
 
 
-def check_new_node(known: Knowledge) -> Plan | None:
+def check_new_node(known: LoopContext) -> DutyResult | None:
     """Note that a new node has joined, and run the team's checks on it unless they are skipped."""
     node = known.decision.check
     record = known.decision.state.record
-    if not (node and record) or known.pause is not None:
+    if not (node and record) or known.next_round_seconds is not None:
         return None
     poll = known.poll
     label = poll.labels[node.address]
@@ -153,10 +164,10 @@ def check_new_node(known: Knowledge) -> Plan | None:
     passed = HookResult(task, True, f"{label.node} {joined}.")
     memory = replace(poll.memory, checked=(*poll.memory.checked, str(node.task)))
     notes = replace(known.notes, unstored_check=passed)
-    known = replace(known, poll=replace(poll, memory=memory), notes=notes, pause=0)
+    known = replace(known, poll=replace(poll, memory=memory), notes=notes, next_round_seconds=0)
     if Rule.CHECKS in record.skips or not known.limits.has_checks:
-        return Plan(known)
-    return Plan(
+        return DutyResult(known)
+    return DutyResult(
         known,
         [
             CheckNode(
@@ -170,50 +181,52 @@ def check_new_node(known: Knowledge) -> Plan | None:
     )
 
 
-def store_check(known: Knowledge) -> Plan | None:
+def store_check(known: LoopContext) -> DutyResult | None:
     """Add the result of that check to the poll, and to the table as far as it answers."""
     if not (result := known.notes.unstored_check):
         return None
     poll = replace(known.poll, checks=(*known.poll.checks, result))
     known = replace(known, poll=poll, notes=replace(known.notes, unstored_check=None))
-    return Plan(
+    return DutyResult(
         known,
         [AddEvidence(poll.deployment.id, result, may_fail=True)] if table_answers(known) else [],
     )
 
 
-def poll_again_or_return(known: Knowledge) -> Plan:
+def poll_again_or_return(known: LoopContext) -> DutyResult:
     """Return when the deployment has ended, the time is up, a snapshot is due, or the views have
     news to show."""
     poll = known.poll
     invocation = known.invocation
-    if poll.meaning != WAIT or known.now >= invocation.began + invocation.seconds:
-        return Plan(known, then=Then.RETURN)
+    if poll.assessment != WAIT or known.now >= invocation.began + invocation.seconds:
+        return DutyResult(known, then=LoopControl.RETURN)
     if snapshots.is_due(poll, invocation.snapshot) and poll.rule is not invocation.first.rule:
-        return Plan(known, then=Then.RETURN)
+        return DutyResult(known, then=LoopControl.RETURN)
     pause = pacing.next_pause(known)
     # If the execution were stopped now, no next poll would remove the released member.
     has_released = bool(poll.steps) and poll.steps[-1].kind is StepKind.RELEASE
     may_return = pause and not (has_released and known.limits.managed) and poll.early < _MOST_EARLY
     if may_return and _progress(poll) != _progress(invocation.first):
-        return Plan(replace(known, poll=replace(poll, early=poll.early + 1)), then=Then.RETURN)
-    return Plan(known, sleep=pause, then=Then.NEXT_ROUND)
+        return DutyResult(
+            replace(known, poll=replace(poll, early=poll.early + 1)), then=LoopControl.RETURN
+        )
+    return DutyResult(known, sleep=pause, then=LoopControl.NEXT_ROUND)
 
 
-def _progress(poll: Poll) -> tuple[object, ...]:
+def _progress(poll: PollState) -> tuple[object, ...]:
     """Return the parts of a poll whose change is news."""
     return poll.memory.left, poll.checks, poll.phase, poll.outage, poll.unblock
 
 
-def after_error(known: Knowledge, error: Exception) -> Knowledge | None:
+def after_error(known: LoopContext, error: Exception) -> LoopContext | None:
     """Return the knowledge after a round that has failed, whose time counts against no node. One
     refusal of AWS may pass, as after a change in IAM. A second one in a row does not."""
     poll = known.poll
-    if poll.unseen and not isinstance(error, Transient):
+    if poll.aws_error and not isinstance(error, Transient):
         return None
     waited = int(known.now - poll.memory.began)
     poll = poll.with_more_time(known.now - poll.at)
-    poll = replace(poll, at=known.now, waited=waited, unseen=str(error))
-    poll = replace(poll, meaning=assess_deployment(poll, known.policy))
+    poll = replace(poll, at=known.now, waited=waited, aws_error=str(error))
+    poll = replace(poll, assessment=assess_deployment(poll, known.policy))
     notes = replace(known.notes, unstored_check=None)
-    return replace(known, poll=poll, notes=notes, pause=pacing.IDLE)
+    return replace(known, poll=poll, notes=notes, next_round_seconds=pacing.IDLE)

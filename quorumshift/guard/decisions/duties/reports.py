@@ -20,7 +20,12 @@ from quorumshift.domain.cluster.health import alarms
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
-from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, first_expiry
+from quorumshift.domain.recovery.gaps import (
+    MEMBERSHIP_UNKNOWN,
+    QUORUM_LOST,
+    ProtectionGap,
+    first_expiry,
+)
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import reminders
@@ -35,8 +40,9 @@ from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.outage import lacks_quorum
 from quorumshift.guard.decisions.unblocking import RESTART_SECONDS, stays_unready
 from quorumshift.guard.model.actions import Action, Append, Rewrite
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl
 from quorumshift.guard.model.journals import Journal, Reported
-from quorumshift.guard.model.knowledge import Knowledge
+from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import (
     FailedLate,
     HealthChanged,
@@ -46,15 +52,14 @@ from quorumshift.guard.model.notifications import (
     UnlockChanged,
 )
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.plan import Plan, Then
 from quorumshift.guard.model.services import ServiceState
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.state import GuardState
 
 _LONGEST_CONFIRMATION = 30
 """Seconds between two observations. The policy's time may be longer than the function may run."""
 
 
-def unlock_messages(state: State, now: float) -> list[Action]:
+def unlock_messages(state: GuardState, now: float) -> list[Action]:
     """Return the message about the operator's unlock, or about its end."""
     if not (unlock := state.unlock):
         return []
@@ -65,12 +70,12 @@ def unlock_messages(state: State, now: float) -> list[Action]:
     return [UnlockChanged(unlock, is_on=False, once=f"relocked-{unlock.since:.0f}")]
 
 
-def report_unlock(known: Knowledge) -> Plan:
+def report_unlock(known: LoopContext) -> DutyResult:
     """Report an unlock, and its end."""
-    return Plan(known, unlock_messages(known.observation.state, known.now))
+    return DutyResult(known, unlock_messages(known.observation.state, known.now))
 
 
-def report_late_failure(known: Knowledge) -> Plan | None:
+def report_late_failure(known: LoopContext) -> DutyResult | None:
     """Report a voter that has failed during the watch."""
     observation = known.observation
     watch = observation.state.watch
@@ -78,10 +83,12 @@ def report_late_failure(known: Knowledge) -> Plan | None:
         return None
     text = f"{watch.failure.rstrip('. ')}. {observation.health}"
     advice = next_step(observation, known.limits) or LOOK_OUTSIDE
-    return Plan(known, [FailedLate(watch, text, advice, once=f"failed-late-{watch.deployment}")])
+    return DutyResult(
+        known, [FailedLate(watch, text, advice, once=f"failed-late-{watch.deployment}")]
+    )
 
 
-def outage_messages(known: Knowledge) -> list[Action]:
+def outage_messages(known: LoopContext) -> list[Action]:
     """Return what reports an outage of static nodes, or forgets one that is over."""
     observation = known.observation
     told = known.reported_outages
@@ -93,11 +100,11 @@ def outage_messages(known: Knowledge) -> list[Action]:
     advice = what_to_do(observation, known.limits)
     return [
         NodesDown(f"{outage.text(observation.services)} Next: {advice}.", outage.leaderless),
-        Rewrite(Journal.OUTAGES, reminders.after_telling(told, [cause], known.now), may_fail=True),
+        Rewrite(Journal.OUTAGES, reminders.record_sent(told, [cause], known.now), may_fail=True),
     ]
 
 
-def report_no_ready_node(known: Knowledge) -> Plan | None:
+def report_no_ready_node(known: LoopContext) -> DutyResult | None:
     """Report a declared cluster that has had no ready node for longer than a restart takes."""
     poll = known.poll
     key = f"none ready {poll.memory.none_ready_since}"
@@ -108,7 +115,7 @@ def report_no_ready_node(known: Knowledge) -> Plan | None:
     return reminders.send_once(known, key, NodesDown(text, leaderless=False))
 
 
-def lost_quorum_messages(known: Knowledge) -> list[Action]:
+def lost_quorum_messages(known: LoopContext) -> list[Action]:
     """Return the daily message about managed members that have lost their quorum."""
     cluster = known.observation.facts.observation
     if not (known.limits.managed and (lost := find_lost_quorum(cluster))):
@@ -116,7 +123,7 @@ def lost_quorum_messages(known: Knowledge) -> list[Action]:
     return [QuorumLost(lost, once=f"lost-quorum-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}")]
 
 
-def is_coming_back(known: Knowledge) -> bool:
+def is_coming_back(known: LoopContext) -> bool:
     """Whether the nodes may still be starting after the cluster was scaled to zero. The last run
     may have come ten minutes before the desired count was raised."""
     if not known.limits.may_scale_to_zero or (known.identity and known.identity.members):
@@ -128,24 +135,24 @@ def is_coming_back(known: Knowledge) -> bool:
 # On the schedule
 
 
-def confirm_troubles(known: Knowledge) -> Plan:
+def confirm_troubles(known: LoopContext) -> DutyResult:
     """Observe again after a pause if there is a gap or an outage. An election looks like one.
     Raises ``MissingResource`` while a new stack has yet to create its service."""
     if is_coming_back(known):
-        return Plan(known, then=Then.RETURN)
+        return DutyResult(known, then=LoopControl.RETURN)
     observation = known.observation
     if not (observation.services or known.identity):
         raise MissingResource("the service does not exist yet")
     known = known.with_notes(replace(known.notes, first_observation=observation))
     if not (any(gaps_of(observation, known.limits)) or outage_of(observation, known.limits)):
-        return Plan(known)
+        return DutyResult(known)
     seconds = min(known.policy.stabilisation_seconds, _LONGEST_CONFIRMATION)
-    return Plan(
-        known.without(Knowledge.stored, Knowledge.state, Knowledge.observation), sleep=seconds
+    return DutyResult(
+        known.without(LoopContext.stored, LoopContext.state, LoopContext.observation), sleep=seconds
     )
 
 
-def report_gaps(known: Knowledge) -> Plan:
+def report_gaps(known: LoopContext) -> DutyResult:
     """Report the outage and the gaps that both observations show, a hold, and a failed step."""
     observation = known.observation
     first = known.notes.first_observation or observation
@@ -155,14 +162,14 @@ def report_gaps(known: Knowledge) -> Plan:
     if known.notes.failed:
         cause = f"A guard action failed: {known.notes.failed[0].rstrip('. ')}"
         expiry = first_expiry(observation.facts.observation)
-        gaps.append(Gap("lock-failed", cause, "run `quorumshift doctor`", expiry))
+        gaps.append(ProtectionGap("lock-failed", cause, "run `quorumshift doctor`", expiry))
     actions, covered = _messages_about_quorum(known, first, gaps)
     actions += _gap_messages(known, {gap.code: gap for gap in gaps if gap.code not in covered})
-    return Plan(known.with_notes(replace(known.notes, gaps=tuple(gaps))), actions)
+    return DutyResult(known.with_notes(replace(known.notes, gaps=tuple(gaps))), actions)
 
 
 def _messages_about_quorum(
-    known: Knowledge, first: Observation, gaps: Sequence[Gap]
+    known: LoopContext, first: Observation, gaps: Sequence[ProtectionGap]
 ) -> tuple[list[Action], set[str]]:
     """Return the messages about an outage or a lost quorum, and the codes of the gaps that they or
     the bootstrap's own message cover."""
@@ -177,19 +184,19 @@ def _messages_about_quorum(
     return (outage_messages(known), both) if outage_of(first, known.limits) else ([], set())
 
 
-def _gap_messages(known: Knowledge, gaps: Mapping[str, Gap]) -> list[Action]:
+def _gap_messages(known: LoopContext, gaps: Mapping[str, ProtectionGap]) -> list[Action]:
     """Return what forgets the gaps that are over, and reports those that are due."""
-    told = reminders.lasting(known.reported_gaps, gaps)
+    told = reminders.drop_resolved(known.reported_gaps, gaps)
     actions: list[Action] = [] if told == known.reported_gaps else [Rewrite(Journal.GAPS, told)]
     if due := reminders.due(told, gaps, known.now):
         actions.append(NotGuarded(tuple(gaps[code] for code in due)))
         actions.append(
-            Rewrite(Journal.GAPS, reminders.after_telling(told, due, known.now), may_fail=True)
+            Rewrite(Journal.GAPS, reminders.record_sent(told, due, known.now), may_fail=True)
         )
     return actions
 
 
-def report_health(known: Knowledge) -> Plan | None:
+def report_health(known: LoopContext) -> DutyResult | None:
     """Report each change of the tolerance. Outside a hold a node may just be restarting, so two
     runs must see the same. One that keeps crashing does not count while it is up."""
     observation = known.observation
@@ -214,17 +221,17 @@ def report_health(known: Knowledge) -> Plan | None:
             if healthy == last.healthy
             else [Append(Journal.HEALTH, replace(last, healthy=healthy))]
         )
-        return Plan(known, changed)
+        return DutyResult(known, changed)
     text = " ".join((observation.health, *alarms(cluster)))
     if failing:
         text = f"Tasks keep failing in {and_list(failing)}. {text}"
     reported = Reported(healthy, count, observation.at, last.times + 1 if count == last.told else 1)
     can_wait = (observation.tolerance or 0) > len(healthy) - steady and not alarms(cluster)
     message = HealthChanged(text, what_to_do(observation, known.limits), is_well, can_wait=can_wait)
-    return Plan(known, [message, Append(Journal.HEALTH, reported)])
+    return DutyResult(known, [message, Append(Journal.HEALTH, reported)])
 
 
-def _deployment_handles_failure(known: Knowledge, healthy: set[str]) -> bool:
+def _deployment_handles_failure(known: LoopContext, healthy: set[str]) -> bool:
     """Whether the one unhealthy node is a new task that a running execution is dealing with.
 
     The execution waits up to ``node_seconds`` for the task, and as long again for its rollback. It
@@ -248,8 +255,8 @@ def _spare_tasks(service: ServiceState, healthy: set[str]) -> int:
     return sum(task.arn in healthy for task in service.tasks) - service.desired
 
 
-def measure_tolerance(known: Knowledge) -> Plan:
+def measure_tolerance(known: LoopContext) -> DutyResult:
     """Note how many more nodes may fail. It is -1 without a quorum."""
     observation = known.observation
     tolerance = -1 if lacks_quorum(observation.facts.observation) else observation.tolerance
-    return Plan(known.with_notes(replace(known.notes, tolerance=tolerance)))
+    return DutyResult(known.with_notes(replace(known.notes, tolerance=tolerance)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import alarms
-from quorumshift.domain.deployment.approval import Pause
+from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.messages.headlines import Event, Headline
@@ -23,11 +23,11 @@ from quorumshift.guard.decisions.outage import OUTAGE_SECONDS
 from quorumshift.guard.decisions.rules import place_of
 from quorumshift.guard.decisions.verdict import FROZEN, awaits_spare, is_late, is_loading
 from quorumshift.guard.model.actions import AddEvidence
-from quorumshift.guard.model.knowledge import Knowledge
-from quorumshift.guard.model.memory import Poll
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl
+from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import Waits
-from quorumshift.guard.model.observation import Limits
-from quorumshift.guard.model.plan import Plan, Then
+from quorumshift.guard.model.observation import GuardSettings
+from quorumshift.guard.model.poll_state import PollState
 
 _LAST_RESORT = (
     "`quorumshift unlock --all` would let the deployment through, but the new nodes start empty, "
@@ -43,14 +43,14 @@ _NEARLY = 0.75
 
 
 def _notify_once(
-    known: Knowledge, key: str, headline: Headline, text: str, pause: Pause | None = None
-) -> Plan:
+    known: LoopContext, key: str, headline: Headline, text: str, pause: ApprovalPoint | None = None
+) -> DutyResult:
     return reminders.send_once(known, key, Waits(known.poll.deployment.id, headline, text, pause))
 
 
-def ask_for_approval(known: Knowledge) -> Plan | None:
+def ask_for_approval(known: LoopContext) -> DutyResult | None:
     """Store the question of an approval that is due, and send it."""
-    if not (pause := known.decision.ask) or known.pause is not None:
+    if not (pause := known.decision.ask) or known.next_round_seconds is not None:
         return None
     text = f"Waiting for your approval {place_of(pause)}."
     question = HookResult(f"Pause {pause.name}", True, text, {pause.asks: ""})
@@ -65,10 +65,10 @@ def ask_for_approval(known: Knowledge) -> Plan | None:
     return replace(plan, actions=[AddEvidence(poll.deployment.id, question), *plan.actions])
 
 
-def warn_of_gate(known: Knowledge) -> Plan | None:
+def warn_of_gate(known: LoopContext) -> DutyResult | None:
     """Report that a freeze or a failed snapshot holds the deployment."""
     record = known.decision.state.record
-    if not record or known.pause is not None:
+    if not record or known.next_round_seconds is not None:
         return None
     if known.poll.rule is Rule.FREEZE:
         return _notify_once(
@@ -87,14 +87,14 @@ def warn_of_gate(known: Knowledge) -> Plan | None:
     return None
 
 
-def warn_of_tool_timeout(known: Knowledge) -> Plan | None:
+def warn_of_tool_timeout(known: LoopContext) -> DutyResult | None:
     """Notify before the tool that may have started the deployment stops waiting for it."""
     poll = known.poll
     record = known.decision.state.record
     if (
-        not (record and record.foreign and poll.memory.left)
+        not (record and record.started_externally and poll.memory.left)
         or record.rolls_back
-        or known.pause is not None
+        or known.next_round_seconds is not None
     ):
         return None
     taken = poll.at - min(
@@ -110,12 +110,12 @@ def warn_of_tool_timeout(known: Knowledge) -> Plan | None:
             )
             return replace(
                 _notify_once(known, tool, Headline(Event.DELAYED, "takes long"), text),
-                then=Then.SAME_DUTY,
+                then=LoopControl.SAME_DUTY,
             )
     return None
 
 
-def _expected_seconds(poll: Poll, taken: float, limits: Limits) -> float:
+def _expected_seconds(poll: PollState, taken: float, limits: GuardSettings) -> float:
     """Estimate the whole deployment from the nodes so far, which have ``taken`` so long."""
     memory = poll.memory
     if not memory.checked:
@@ -124,11 +124,11 @@ def _expected_seconds(poll: Poll, taken: float, limits: Limits) -> float:
     return taken + (taken - baked) * memory.left / len(memory.checked)
 
 
-def warn_of_outage(known: Knowledge) -> Plan | None:
+def warn_of_outage(known: LoopContext) -> DutyResult | None:
     """Say what to do if the locks keep the deployment from nodes that are down."""
     poll = known.poll
     observation = known.observation
-    if poll.memory.down_since is None or observation.unlock or known.pause is not None:
+    if poll.memory.down_since is None or observation.unlock or known.next_round_seconds is not None:
         return None
     releases = (step.at for step in poll.steps if step.kind is StepKind.RELEASE)
     if observation.at - max((poll.memory.down_since, *releases)) < OUTAGE_SECONDS:
@@ -141,7 +141,7 @@ def warn_of_outage(known: Knowledge) -> Plan | None:
     if is_start_overdue(observation):  # then the advice is another
         key += " overdue"
     if key != known.notes.outage:  # one observation may have missed the replies
-        return Plan(known.with_notes(replace(known.notes, outage=key)))
+        return DutyResult(known.with_notes(replace(known.notes, outage=key)))
     down = (
         outage.text(observation.services)
         if outage
@@ -154,7 +154,7 @@ def warn_of_outage(known: Knowledge) -> Plan | None:
     return _notify_once(known, key, headline, text)
 
 
-def warn_of_blocked_fix(known: Knowledge) -> Plan | None:
+def warn_of_blocked_fix(known: LoopContext) -> DutyResult | None:
     """Report a rule that delays the deployment while the cluster rejects writes."""
     poll = known.poll
     if not (poll.unblock and (causes := alarms(known.observation.facts.observation))):
@@ -163,11 +163,11 @@ def warn_of_blocked_fix(known: Knowledge) -> Plan | None:
     return _notify_once(known, poll.unblock, Headline(Event.WAITS, "waits"), text)
 
 
-def warn_of_delay(known: Knowledge) -> Plan | None:
+def warn_of_delay(known: LoopContext) -> DutyResult | None:
     """Report a node that takes longer than it may, while nothing speaks against the version."""
     poll = known.poll
     memory = poll.memory
-    has_moved_on = known.pause == 0
+    has_moved_on = known.next_round_seconds == 0
     if has_moved_on or not is_late(memory, poll.at, known.limits):
         return None
     minutes = known.limits.node_seconds // 60

@@ -13,7 +13,7 @@ import pytest
 from greenlet import getcurrent, greenlet
 
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
-from quorumshift.domain.deployment.marks import SUSPENSIONS, TAG, Suspension, read_suspensions
+from quorumshift.domain.deployment.metadata import SUSPENSIONS, TAG, Suspension, read_suspensions
 from quorumshift.domain.errors import ChangeRefused
 from tests.adapters.aws.ecs.one_target import OneTarget
 

@@ -20,7 +20,7 @@ from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.between_deployments import with_votes_locked
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind

@@ -27,7 +27,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.goal import goal_for, last_resort_goal, last_resort_policy
 from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, RefusedSteps, Step, StepKind

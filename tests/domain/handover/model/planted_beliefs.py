@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
+    MemberStatus,
     NodeCapabilities,
     RaftRole,
-    Report,
 )
 from quorumshift.domain.handover.planner import plan
 from tests.domain.handover.model.planting import (
@@ -25,7 +25,7 @@ def takes_silent_voters_for_healthy(_: Patch) -> Planner:
     def lie(seen: ClusterObservation) -> ClusterObservation:
         leader = next((node.report.leader for node in seen.nodes if node.report), None)
         nodes = (
-            replace(n, report=Report(n.raft_id, TERM, leader, LAST, LAST))
+            replace(n, report=MemberStatus(n.raft_id, TERM, leader, LAST, LAST))
             if n.raft_id and n.report is None and n.role is RaftRole.VOTER
             else n
             for n in seen.nodes

@@ -8,9 +8,9 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
+    MemberStatus,
     Node,
     RaftRole,
-    Report,
 )
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, StepKind
@@ -122,7 +122,7 @@ def takes_a_task_for_the_voter_whose_address_it_has(_: Patch) -> Planner:
     def lie(seen: ClusterObservation) -> ClusterObservation:
         leader = next((n.report.leader for n in seen.nodes if n.report), None)
         nodes = (
-            replace(n, report=Report(n.raft_id, TERM, leader, LAST, LAST))
+            replace(n, report=MemberStatus(n.raft_id, TERM, leader, LAST, LAST))
             if _is_taken(n) and n.raft_id
             else n
             for n in seen.nodes
@@ -142,7 +142,7 @@ def takes_a_task_for_the_learner_whose_address_it_has(_: Patch) -> Planner:
     def lie(seen: ClusterObservation) -> ClusterObservation:
         leader = next((n.report.leader for n in seen.nodes if n.report), None)
         nodes = (
-            replace(n, report=Report(n.raft_id, TERM, leader, LAST, LAST))
+            replace(n, report=MemberStatus(n.raft_id, TERM, leader, LAST, LAST))
             if n.role is RaftRole.LEARNER and n.ready and n.raft_id and n.report is None
             else n
             for n in seen.nodes

@@ -9,7 +9,7 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover import degraded
-from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.cluster_analysis import derive_facts
 from quorumshift.domain.handover.planner import plan
 from tests.domain.handover.model.check import Check, report
 from tests.domain.handover.model.starts import ordinary

@@ -13,11 +13,11 @@ from typing import NamedTuple
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
-    Membership,
+    MemberListSource,
+    MemberStatus,
     Node,
     NodeCapabilities,
     RaftRole,
-    Report,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps, Step, StepKind
@@ -190,13 +190,13 @@ def observe(nodes: Nodes, desired: int) -> ClusterObservation:
             )
         )
     told = all(node.fully_capable for node in nodes if node.leads)
-    membership = Membership.CONFIRMED if told else Membership.INFERRED
+    membership = MemberListSource.CONFIRMED if told else MemberListSource.INFERRED
     return ClusterObservation(NOW, tuple(seen), desired, membership)
 
 
-def _report(node: N, at: int, leader: str | None) -> Report:
+def _report(node: N, at: int, leader: str | None) -> MemberStatus:
     index = LAST if node.caught else 0
-    return Report(
+    return MemberStatus(
         raft_id=str(at),
         term=TERM - node.cut,
         leader=None if node.cut else leader,

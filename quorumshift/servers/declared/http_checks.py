@@ -16,7 +16,7 @@ _LONGEST_VALUE, _LONGEST_REASON = 40, 160
 _FORMS = 'must be a check such as "/ready", "/ready = 204" or "/health#/status = green"'
 
 
-class Question(NamedTuple):
+class HttpCheck(NamedTuple):
     """One request, and what is read of its JSON.
 
     ``PATH[#POINTER][ = A | B]``: yes if the field, or without a pointer the status, has one of the
@@ -30,7 +30,7 @@ class Question(NamedTuple):
     expression: str = ""
 
     @classmethod
-    def parse(cls, text: str) -> Question:
+    def parse(cls, text: str) -> HttpCheck:
         """Raises ``ValueError`` with the rest of a sentence that begins with the key."""
         text = text.removeprefix("GET ")
         if _UNLESS in text:
@@ -56,7 +56,7 @@ class Question(NamedTuple):
         return cls(path, mark + pointer, values or ("200",))
 
     @classmethod
-    def of_value(cls, text: str) -> Question:
+    def of_value(cls, text: str) -> HttpCheck:
         """Parse ``PATH#POINTER`` or ``PATH#EXPRESSION``, which asks for a value."""
         path, _, rest = text.removeprefix("GET ").partition("#")
         if not rest or " = " in rest:

@@ -8,20 +8,20 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.data import from_json, table
-from quorumshift.domain.observing import NOT_GUARDED
+from quorumshift.domain.observe_only_text import NOT_GUARDED
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, RECOVER_ADVICE
 from quorumshift.domain.recovery.routing import MISROUTED
+from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.domain.text import and_list, nodes_are
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.report.reading import is_declared
+from quorumshift.report.execution_data import is_declared
 
 Status = Mapping[str, Any]
 
 
 def answers(found: Status) -> dict[str, Any]:
     """Return the keys ``quorum``, ``tolerance``, ``next`` and ``nextCommand`` of a status."""
-    evidence = table(table(found, "cluster"), "evidence")
+    evidence = get_mapping(get_mapping(found, "cluster"), "evidence")
     tolerance, quorum = evidence.get("tolerance"), None
     if found.get("quorum") is False or any(
         gap["code"] == QUORUM_LOST for gap in found.get("gaps", ())
@@ -46,7 +46,7 @@ def command_in(advice: str) -> str | None:
 
 def answer_rows(found: Status) -> list[tuple[str, str]]:
     """The same as labelled lines."""
-    said, evidence = answers(found), table(table(found, "cluster"), "evidence")
+    said, evidence = answers(found), get_mapping(get_mapping(found, "cluster"), "evidence")
     healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
     if is_declared(evidence):
         whole = found["cluster"]["decision"] == Decision.PROCEED
@@ -81,8 +81,8 @@ def advice_to_follow(found: Status) -> str:
 
 def _advice_while_deploying(found: Status) -> str:
     """Point out any voter that is down. A single poll can't tell a restart from a failure."""
-    cluster = table(found, "cluster")
-    evidence = table(cluster, "evidence")
+    cluster = get_mapping(found, "cluster")
+    evidence = get_mapping(cluster, "evidence")
     names = {node["address"]: node.get("stableName") for node in found.get("nodes") or ()}
     down = sorted(names.get(address) or address for address in evidence.get("unhealthy") or ())
     if down:
@@ -98,12 +98,12 @@ def _advice_while_deploying(found: Status) -> str:
 
 def _next(found: Status, quorum: bool | None) -> str:
     """The most urgent thing first."""
-    execution, deployment = table(found, "execution"), table(found, "deployment")
+    execution, deployment = get_mapping(found, "execution"), get_mapping(found, "deployment")
     if found["cluster"] is None:
         return "run `quorumshift doctor`"
     if quorum is False:
         return RECOVER_ADVICE
-    if table(found, "misrouted").get("code") == MISROUTED:
+    if get_mapping(found, "misrouted").get("code") == MISROUTED:
         return str(found["misrouted"]["fix"])
     if found.get("hold") and not execution:
         return str(found["hold"]["ways"])
@@ -121,6 +121,6 @@ def _next(found: Status, quorum: bool | None) -> str:
         return "run `quorumshift verify`, and do not deploy until it passes"
     if found.get("misrouted"):  # only the test listener is wrong
         return str(found["misrouted"]["fix"])
-    if table(found, "due").get("rule"):
+    if get_mapping(found, "due").get("rule"):
         return "some nodes must be replaced (see `due` below)"
     return "read `risk` below before you deploy" if found.get("risk") else "nothing"

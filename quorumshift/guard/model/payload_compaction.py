@@ -16,9 +16,9 @@ from dataclasses import replace
 from itertools import takewhile
 from typing import Any
 
-from quorumshift.domain.data import from_json, table, to_json
+from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.memory import WAIT, Poll
+from quorumshift.guard.model.poll_state import WAIT, PollState
 
 Json = Mapping[str, Any]
 _PLACES = (("deployment",), ("observation",), ("stop",), ("rollback", "poll"))
@@ -41,7 +41,7 @@ def pack(cache: Cache, data: Json, result: str) -> dict[str, Any]:
     """Return the key and the value with which the state of this ``result`` stores a cache."""
     packed: dict[str, Any] = to_json(cache)
     record = packed["record"]
-    before = table(_unpack_until(data, result), "record")
+    before = get_mapping(_unpack_until(data, result), "record")
     packed[_AS_BEFORE] = [key for key in _LARGE if record[key] == before.get(key)]
     for key in packed[_AS_BEFORE]:
         del record[key]
@@ -51,10 +51,10 @@ def pack(cache: Cache, data: Json, result: str) -> dict[str, Any]:
     return {_CHANGES if packed[_AS_BEFORE] and not cache.record.is_finished else _WHOLE: packed}
 
 
-def pack_poll(poll: Poll, data: Json, result: str) -> dict[str, Any]:
+def pack_poll(poll: PollState, data: Json, result: str) -> dict[str, Any]:
     """Return a poll as that state stores it. The last one drops what only a next one would need."""
     cache = poll.cache
-    if poll.meaning != WAIT:
+    if poll.assessment != WAIT:
         poll = replace(
             poll, memory=replace(poll.memory, targets={}, voters=(), voted={}, inherited=())
         )
@@ -66,8 +66,8 @@ def _unpack_until(data: Json, result: str) -> Json:
     """Return the whole of the last cache before this result; empty: there is none."""
     whole: Json = {}
     for place in takewhile(lambda place: place[0] != result, _PLACES):
-        stored = functools.reduce(table, place, data)
-        if packed := table(stored, _CHANGES) or table(stored, _WHOLE):
+        stored = functools.reduce(get_mapping, place, data)
+        if packed := get_mapping(stored, _CHANGES) or get_mapping(stored, _WHOLE):
             record = dict(packed["record"])
             record |= {key: _restore_images(record[key]) for key in _VERSIONS if key in record}
             record |= {key: whole["record"][key] for key in packed.get(_AS_BEFORE, ())}

@@ -10,12 +10,12 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from quorumshift.domain.cluster.observation import Membership
-from quorumshift.domain.data import table
-from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
-from quorumshift.domain.deployment.marks import StopRequest, find_stop
+from quorumshift.domain.cluster.observation import MemberListSource
+from quorumshift.domain.deployment.approval import Approval, ApprovalPoint, approval_of
+from quorumshift.domain.deployment.metadata import StopRequest, find_stop
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.rules import Phase
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import nodes_are
 
 Document = Mapping[str, Any]
@@ -24,7 +24,10 @@ Document = Mapping[str, Any]
 def steps(document: Document) -> list[Document]:
     """The steps that a rolling deployment and its rollback have done: ``kind``, ``address``,
     ``reason``, ``at``, and ``back`` for those of the rollback."""
-    polls = (table(document, "observation"), table(table(document, "rollback"), "poll"))
+    polls = (
+        get_mapping(document, "observation"),
+        get_mapping(get_mapping(document, "rollback"), "poll"),
+    )
     return [
         {**step, "back": bool(back)}
         for back, poll in enumerate(polls)
@@ -35,16 +38,16 @@ def steps(document: Document) -> list[Document]:
 
 def last_poll(document: Document) -> Document:
     """The latest poll of a rolling deployment or of its rollback; empty between the two."""
-    forward = {} if "stop" in document else table(document, "observation")
-    return table(table(document, "rollback"), "poll") or forward
+    forward = {} if "stop" in document else get_mapping(document, "observation")
+    return get_mapping(get_mapping(document, "rollback"), "poll") or forward
 
 
 def phase(document: Document) -> str:
     """The phase of a rolling deployment that runs. An earlier release stored none."""
-    if "stop" in document or table(document, "deployment").get("restores"):
+    if "stop" in document or get_mapping(document, "deployment").get("restores"):
         return Phase.ROLLING_BACK.value
-    begun = Phase.REPLACING if table(document, "deployment") else Phase.PREPARING
-    return str(table(document, "observation").get("phase") or begun.value)
+    begun = Phase.REPLACING if get_mapping(document, "deployment") else Phase.PREPARING
+    return str(get_mapping(document, "observation").get("phase") or begun.value)
 
 
 def phase_text(name: object) -> str:
@@ -60,21 +63,25 @@ def ruled(poll: Document) -> str:
 
 def waits_for(document: Document) -> str:
     """What a rolling deployment that goes on waits for, as a sentence; or empty."""
-    observation = table(document, "observation")
-    goes_on = table(observation, "meaning").get("decision") == "wait" and "stop" not in document
+    observation = get_mapping(document, "observation")
+    goes_on = (
+        get_mapping(observation, "meaning").get("decision") == "wait" and "stop" not in document
+    )
     return str(observation.get("waitsFor") or "") if goes_on else ""
 
 
 def traffic(document: Document) -> Document:
     """The last measured split of the traffic, ``{"blue", "green"}`` in percent, or empty."""
-    looks = (table(table(document, key), "rollout") for key in ("rollback", "observation"))
-    known = (table(look, "traffic") for look in looks)
+    looks = (
+        get_mapping(get_mapping(document, key), "rollout") for key in ("rollback", "observation")
+    )
+    known = (get_mapping(look, "traffic") for look in looks)
     return next((found for found in known if _are_weights(found)), {})
 
 
 def rollout(document: Document) -> Document:
     """The deployment, as the engine last reported it; empty if there is none."""
-    return table(table(document, "observation"), "rollout")
+    return get_mapping(get_mapping(document, "observation"), "rollout")
 
 
 def stages(document: Document) -> list[Document]:
@@ -84,14 +91,14 @@ def stages(document: Document) -> list[Document]:
 
 def checks(document: Document) -> list[Document]:
     """The result of each hook, as the latest step has read it."""
-    looks = (table(document, key) for key in ("outcome", "observation"))
+    looks = (get_mapping(document, key) for key in ("outcome", "observation"))
     known = (_rows(look, "checks", "name", "passed", "reason") for look in looks)
     return next(filter(None, known), [])
 
 
 def alarms(document: Document) -> list[Document]:
     """The deployment's alarms: ``name``, ``ringing``, ``reason``, ``off``."""
-    return _rows(table(document, "observation"), "alarms", "name", "ringing")
+    return _rows(get_mapping(document, "observation"), "alarms", "name", "ringing")
 
 
 def alarms_ignored(document: Document) -> bool:
@@ -103,10 +110,14 @@ def alarm_remark(document: Document, name: str) -> str:
     """Return the clause to print after a firing alarm that the request has overridden."""
     if alarms_ignored(document):
         return " (all alarms are ignored)"
-    return " (ignored)" if name in texts(table(document, "verification"), "ignoredAlarms") else ""
+    return (
+        " (ignored)"
+        if name in texts(get_mapping(document, "verification"), "ignoredAlarms")
+        else ""
+    )
 
 
-def approval(document: Document, pause: Pause | None = None) -> Approval:
+def approval(document: Document, pause: ApprovalPoint | None = None) -> Approval:
     """Return the state of an approval, by default the latest one."""
     return approval_of(map(_result, checks(document)), pause)
 
@@ -118,18 +129,20 @@ def stop_request(document: Document) -> StopRequest | None:
 
 
 def _result(check: Document) -> HookResult:
-    evidence = dict(table(check, "evidence"))
+    evidence = dict(get_mapping(check, "evidence"))
     return HookResult(check["name"], check["passed"], check["reason"], evidence)
 
 
 def failures(document: Document) -> list[Document]:
     """Green tasks that stopped by themselves: ``task``, ``reason``, ``exitCode``."""
-    return _rows(table(document, "observation"), "failures", "task", "reason")
+    return _rows(get_mapping(document, "observation"), "failures", "task", "reason")
 
 
 def nodes(document: Document) -> list[Document]:
     """The cluster's nodes, as last observed: ``address``, ``colour``, ``standing``."""
-    looks = (table(table(document, key), "cluster") for key in ("rollback", "observation"))
+    looks = (
+        get_mapping(get_mapping(document, key), "cluster") for key in ("rollback", "observation")
+    )
     known = (_rows(look, "nodes", "address", "colour", "standing") for look in looks)
     return next(filter(None, known), [])
 
@@ -137,14 +150,18 @@ def nodes(document: Document) -> list[Document]:
 def verdict(document: Document) -> Document:
     """The latest verdict on the cluster: ``decision``, ``reasons``, ``evidence``. Empty during a
     rollback, when there is none."""
-    if after := table(table(document, "outcome"), "cluster"):
+    if after := get_mapping(get_mapping(document, "outcome"), "cluster"):
         return after
-    return {} if "rollback" in document else table(table(document, "observation"), "verdict")
+    return (
+        {}
+        if "rollback" in document
+        else get_mapping(get_mapping(document, "observation"), "verdict")
+    )
 
 
 def build_line(document: Document) -> str:
     """The build in one line. Empty if there is none."""
-    build = table(document, "build")
+    build = get_mapping(document, "build")
     phase = f", phase {build['phase']}" if build.get("phase") else ""
     return f"{build['id']} {build.get('status') or 'running'}{phase}" if build.get("id") else ""
 
@@ -155,14 +172,14 @@ def texts(document: Document, key: str) -> list[str]:
     return [str(one) for one in found] if isinstance(found, list) else []
 
 
-def short(arn: object) -> str:
+def arn_suffix(arn: object) -> str:
     """The part of an ARN after its last slash."""
     return str(arn or "").rpartition("/")[2]
 
 
 def is_declared(found: Document) -> bool:
     """Whether a verdict's evidence, or an observation, knows only which nodes are ready."""
-    return found.get("membership") == Membership.DECLARED
+    return found.get("membership") == MemberListSource.DECLARED
 
 
 def cluster_line(found: Document) -> str:

@@ -14,17 +14,17 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
+from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import counted, one_line, pass_or_fail
-from quorumshift.report.reading import (
+from quorumshift.report.execution_data import (
     Document,
     alarm_remark,
     alarms,
+    arn_suffix,
     build_line,
     checks,
     failures,
-    short,
     stages,
     texts,
     tolerance_line,
@@ -45,7 +45,7 @@ from quorumshift.report.record import (
 from quorumshift.report.terminal import traffic_bar
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 from quorumshift.report.views import view_of
-from quorumshift.report.wrapping import folded, shortened
+from quorumshift.report.wrapping import shortened, wrap_with_prefix
 
 NEWS = 8
 """How many of the latest timeline entries are shown if there is room."""
@@ -136,14 +136,14 @@ class _Sentence:
     style: str = ""
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
-        yield Text("\n".join(folded("", self.text, options.max_width)), self.style)
+        yield Text("\n".join(wrap_with_prefix("", self.text, options.max_width)), self.style)
 
 
 def _to_copy(seen: Scene, width: int) -> list[str]:
     command = next_command(seen.execution, seen.place)
     return [
-        *folded("  page  ", seen.page, width),
-        *folded("  next  ", f"{command.line}  ({command.does})", width),
+        *wrap_with_prefix("  page  ", seen.page, width),
+        *wrap_with_prefix("  next  ", f"{command.line}  ({command.does})", width),
     ]
 
 
@@ -180,7 +180,7 @@ def _rows(
         yield "now", waits
     if weights := view.traffic():
         yield "traffic", traffic_bar(float(weights["green"]))
-    if reason := table(document, "rollback").get("reason"):
+    if reason := get_mapping(document, "rollback").get("reason"):
         yield "rollback", str(reason)
     yield from _hooks(document)
     yield from _alarms(document)
@@ -204,8 +204,8 @@ def _rows(
 
 
 def _deploys(found: Mapping[str, Any]) -> str:
-    revision = table(found, "revision")
-    moved = " → ".join(short(revision[key]) for key in ("from", "to") if revision.get(key))
+    revision = get_mapping(found, "revision")
+    moved = " → ".join(arn_suffix(revision[key]) for key in ("from", "to") if revision.get(key))
     deployment = f", {found['deployment']}" if found["deployment"] else ""
     undo = view_of(found).undone_by(found["rollback"])
     undone = f", rolled back by {undo}" if undo else ""
@@ -270,7 +270,7 @@ def _alarms(document: Document) -> Iterator[tuple[str, RenderableType]]:
 def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
     """The voters and learners by colour, and what the last poll found wrong."""
     said, view = verdict(document), view_of(document)
-    leader = table(said, "evidence").get("leader")
+    leader = get_mapping(said, "evidence").get("leader")
     members = [node for node in view.observed_nodes() if node["standing"] in ("voter", "learner")]
     members.sort(key=lambda node: (str(node["colour"]), -len(str(node["standing"]))))
     for colour, same in groupby(members, key=lambda node: str(node["colour"])):
@@ -280,7 +280,9 @@ def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
     if said and said.get("decision") != "proceed":
         why = " ".join(texts(said, "reasons"))
         if waits_for(document) or (view.expects(said) and stages(document)):
-            why = tolerance_line(table(said, "evidence"))  # the reasons' advice is for a start
+            why = tolerance_line(
+                get_mapping(said, "evidence")
+            )  # the reasons' advice is for a start
         yield "cluster", _Sentence(view.named(why), style="yellow")
 
 

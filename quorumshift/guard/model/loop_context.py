@@ -1,8 +1,8 @@
 """What one invocation of the loop knows. It is the only input of a duty.
 
 Most runs need only a few of the things that can be read, and must not fail because a service that
-they do not need is down. So each is a :class:`Reading`, which is absent at first. A duty that asks
-for an absent one raises :class:`Unread`. The loop then has the observer read it, and asks the duty
+they do not need is down. So each is a :class:`LazyInput`, which is absent at first. A duty that asks
+for an absent one raises :class:`InputNotLoaded`. The loop then has the observer read it, and asks the duty
 again. The duty itself does no I/O, so a test gives it all that it needs in advance.
 """
 
@@ -18,21 +18,21 @@ from quorumshift.domain.execution_state import SavedSnapshot
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan
-from quorumshift.domain.recovery.gaps import Gap
-from quorumshift.guard.model.alerts import Trouble
+from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.guard.model.alerts import OpenAlert
 from quorumshift.guard.model.cache import Applied, Cache
-from quorumshift.guard.model.journals import Backup, Identity, Reported, Told
-from quorumshift.guard.model.memory import Poll
+from quorumshift.guard.model.journals import Backup, Identity, Reported, SentAlert
 from quorumshift.guard.model.moves import Decision, Move
-from quorumshift.guard.model.observation import Limits, Observation
-from quorumshift.guard.model.services import Services, Target
-from quorumshift.guard.model.sightings import Sightings
-from quorumshift.guard.model.state import State
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.observe_only_state import ObserveOnlyState
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.services import EcsDeploymentRef, Services
+from quorumshift.guard.model.state import GuardState
 
 T = TypeVar("T")
 
 
-class Unread(Exception):
+class InputNotLoaded(Exception):
     """A duty needs the reading with this ``name``."""
 
     def __init__(self, name: str) -> None:
@@ -40,8 +40,8 @@ class Unread(Exception):
         self.name = name
 
 
-class Reading(Generic[T]):
-    """An attribute of ``Knowledge`` that the observer's method of the same name reads."""
+class LazyInput(Generic[T]):
+    """An attribute of ``LoopContext`` that the observer's method of the same name reads."""
 
     def __set_name__(self, owner: type, name: str) -> None:
         self.name = name
@@ -50,14 +50,14 @@ class Reading(Generic[T]):
     def __get__(self, known: None, owner: type) -> Self: ...
 
     @overload
-    def __get__(self, known: Knowledge, owner: type) -> T: ...
+    def __get__(self, known: LoopContext, owner: type) -> T: ...
 
-    def __get__(self, known: Knowledge | None, owner: type) -> Any:
+    def __get__(self, known: LoopContext | None, owner: type) -> Any:
         if known is None:
             return self
-        if self.name not in known.readings:
-            raise Unread(self.name)
-        return known.readings[self.name]
+        if self.name not in known.inputs:
+            raise InputNotLoaded(self.name)
+        return known.inputs[self.name]
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,9 +65,9 @@ class Polled:
     """What an execution has read for one decision."""
 
     observation: Observation
-    stored: State | None
+    stored: GuardState | None
     """``None``: the table has not answered, or belongs to a later deployment."""
-    state: State
+    state: GuardState
     """With what the table lacks, and before the services have added to it."""
     cache: Cache
     is_thorough: bool
@@ -87,7 +87,7 @@ class Invocation:
     """Why the loop runs. Nothing of this changes meanwhile."""
 
     began: float
-    first: Poll
+    first: PollState
     """What the invocation before has left."""
     seconds: float = 0.0
     """For how long it may go on."""
@@ -109,7 +109,7 @@ class Notes:
     allowed_steps: tuple[StepKind, ...] = tuple(StepKind)
     tried_steps: tuple[Step, ...] = ()
     has_renewed: bool = False
-    deployed: Mapping[str, Target] = field(default_factory=dict)
+    deployed: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
     """Our deployments that the record lacks so far."""
     unstored_check: HookResult | None = None
     outage: str = ""
@@ -128,7 +128,7 @@ class Notes:
     done: tuple[str, ...] = ()
     failed: tuple[str, ...] = ()
     news: tuple[str, ...] = ()
-    gaps: tuple[Gap, ...] = ()
+    gaps: tuple[ProtectionGap, ...] = ()
     """These four are the result of a reconciler."""
     tolerance: int | None = None
     """For the metric; ``None``: it was not measured."""
@@ -136,60 +136,60 @@ class Notes:
     """Seconds until the repair loop or the watch goes on; ``None``: it is done."""
 
 
-_UNDECIDED = Decision(Poll.without_execution(0.0), State(), Move(""))
+_UNDECIDED = Decision(PollState.without_execution(0.0), GuardState(), Move(""))
 
 
 @dataclass(frozen=True, slots=True)
-class Knowledge:
+class LoopContext:
     """The fields are given or decided, and the readings are read. A round begins without the
     readings and the decision of the last one."""
 
-    limits: Limits
+    limits: GuardSettings
     policy: Policy
     invocation: Invocation
     now: float
-    poll: Poll
+    poll: PollState
     notes: Notes = field(default_factory=Notes)
     decision: Decision = _UNDECIDED
-    pause: float | None = None
+    next_round_seconds: float | None = None
     """Seconds until the next round, once an action of this one has settled that."""
     applied: Applied | None = None
     """What the last event or save has led to; ``None``: another actor has saved first."""
     must_be_thorough: bool = False
     must_ask_table: bool = False
     """Both say how a poll reads again: not from its cache, and although the table has failed."""
-    readings: Mapping[str, Any] = field(default_factory=dict)
+    inputs: Mapping[str, Any] = field(default_factory=dict)
 
-    stored = Reading[State]()
-    state = Reading[State]()
-    newest_state = Reading[State]()
-    identity = Reading[Identity | None]()
-    observation = Reading[Observation]()
-    second_observation = Reading[Observation]()
-    polled = Reading[Polled]()
-    services = Reading[Services]()
-    old_locks = Reading[OldLocks]()
-    image_gone = Reading[str]()
+    stored = LazyInput[GuardState]()
+    state = LazyInput[GuardState]()
+    newest_state = LazyInput[GuardState]()
+    identity = LazyInput[Identity | None]()
+    observation = LazyInput[Observation]()
+    second_observation = LazyInput[Observation]()
+    polled = LazyInput[Polled]()
+    services = LazyInput[Services]()
+    old_locks = LazyInput[OldLocks]()
+    image_gone = LazyInput[str]()
 
-    last_deploy = Reading[LastExecution]()
-    running_deploy = Reading[LastExecution]()
-    owner = Reading[LastExecution]()
-    last_repair = Reading[LastExecution]()
-    running_repair = Reading[LastExecution]()
+    last_deploy = LazyInput[LastExecution]()
+    running_deploy = LazyInput[LastExecution]()
+    owner = LazyInput[LastExecution]()
+    last_repair = LazyInput[LastExecution]()
+    running_repair = LazyInput[LastExecution]()
 
-    maintenance = Reading[tuple[DuePlan, LastExecution]]()
-    urgent_maintenance = Reading[str]()
-    reported_health = Reading[Reported | None]()
-    reported_outages = Reading[tuple[Told, ...]]()
-    reported_gaps = Reading[tuple[Told, ...]]()
-    troubles = Reading[tuple[Trouble, ...]]()
-    done_after = Reading[str | None]()
-    emptied_at = Reading[float | None]()
-    sightings = Reading[Sightings | None]()
-    backup = Reading[Backup]()
-    reported_backups = Reading[tuple[Told, ...]]()
-    older_stop = Reading[bool]()
-    older_acceptance = Reading[bool]()
+    maintenance = LazyInput[tuple[DuePlan, LastExecution]]()
+    urgent_maintenance = LazyInput[str]()
+    reported_health = LazyInput[Reported | None]()
+    reported_outages = LazyInput[tuple[SentAlert, ...]]()
+    reported_gaps = LazyInput[tuple[SentAlert, ...]]()
+    troubles = LazyInput[tuple[OpenAlert, ...]]()
+    done_after = LazyInput[str | None]()
+    emptied_at = LazyInput[float | None]()
+    sightings = LazyInput[ObserveOnlyState | None]()
+    backup = LazyInput[Backup]()
+    reported_backups = LazyInput[tuple[SentAlert, ...]]()
+    older_stop = LazyInput[bool]()
+    older_acceptance = LazyInput[bool]()
 
     @property
     def has_decided(self) -> bool:
@@ -198,37 +198,37 @@ class Knowledge:
 
     @property
     def is_scaled_to_zero(self) -> bool:
-        """See ``Limits``."""
+        """See ``GuardSettings``."""
         return self.limits.is_scaled_to_zero(self.observation.services, self.observation.missing)
 
-    def with_reading(self, reading: Reading[T], value: T) -> Knowledge:
+    def with_input(self, reading: LazyInput[T], value: T) -> LoopContext:
         """Return it with this value of a reading."""
-        return replace(self, readings={**self.readings, reading.name: value})
+        return replace(self, inputs={**self.inputs, reading.name: value})
 
-    def without(self, *readings: Reading[Any]) -> Knowledge:
+    def without(self, *readings: LazyInput[Any]) -> LoopContext:
         """Return it without these readings, so that they are read again if they are needed."""
         names = {reading.name for reading in readings}
-        kept = {name: value for name, value in self.readings.items() if name not in names}
-        return replace(self, readings=kept)
+        kept = {name: value for name, value in self.inputs.items() if name not in names}
+        return replace(self, inputs=kept)
 
-    def with_notes(self, notes: Notes) -> Knowledge:
+    def with_notes(self, notes: Notes) -> LoopContext:
         """Return it with these notes."""
         return replace(self, notes=notes)
 
-    def with_news(self, sentence: str) -> Knowledge:
+    def with_news(self, sentence: str) -> LoopContext:
         """Return it with one more sentence for the message about what a reconciler has done."""
         return self.with_notes(replace(self.notes, news=(*self.notes.news, sentence)))
 
-    def next_round(self) -> Knowledge:
+    def next_round(self) -> LoopContext:
         """Return what the next round begins with. The identity is read once for an invocation."""
-        name = Knowledge.identity.name
-        kept = {name: self.identity} if name in self.readings else {}
-        return Knowledge(
+        name = LoopContext.identity.name
+        kept = {name: self.identity} if name in self.inputs else {}
+        return LoopContext(
             self.limits,
             self.policy,
             self.invocation,
             self.now,
             self.poll,
             self.notes,
-            readings=kept,
+            inputs=kept,
         )

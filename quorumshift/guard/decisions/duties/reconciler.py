@@ -13,8 +13,8 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DUE, DuePlan, due_text
 from quorumshift.domain.messages import notice
-from quorumshift.domain.rules import Due, Rule
-from quorumshift.guard.decisions.advice import hung, outage_of
+from quorumshift.domain.rules import ReplacementReason, Rule
+from quorumshift.guard.decisions.advice import find_hung_nodes, outage_of
 from quorumshift.guard.decisions.change import transitions
 from quorumshift.guard.decisions.drains import done_step
 from quorumshift.guard.decisions.duties.reports import unlock_messages
@@ -33,12 +33,12 @@ from quorumshift.guard.model.actions import (
     Machine,
     StartExecution,
 )
+from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
 from quorumshift.guard.model.events import AtRest
 from quorumshift.guard.model.journals import Identity, Journal
-from quorumshift.guard.model.knowledge import Knowledge
+from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import NodesDue
 from quorumshift.guard.model.observation import Observation
-from quorumshift.guard.model.plan import Plan, Save, Then
 from quorumshift.names import WATCH
 
 REPAIR = "repair"
@@ -53,28 +53,32 @@ _CLOCK_SECONDS = 0.2
 """The clocks of two functions differ by less."""
 
 
-def remove_dead_voters(known: Knowledge) -> Plan | None:
+def remove_dead_voters(known: LoopContext) -> DutyResult | None:
     """Remove dead members at once where new nodes vote by themselves. A version that keeps crashing
     waits for no table, and for no poll."""
     return (
-        Plan(known, steps_without_table=(StepKind.REMOVE,))
+        DutyResult(known, steps_without_table=(StepKind.REMOVE,))
         if known.limits.votes_by_itself
         else None
     )
 
 
-def leave_to_execution(known: Knowledge) -> Plan:
+def leave_to_execution(known: LoopContext) -> DutyResult:
     """Take no step while an execution follows the deployment. An event then ends here."""
     if not (known.stored.has_open_deployment and known.running_deploy.running):
-        return Plan(known.without(Knowledge.running_deploy))  # one may start during the steps
+        return DutyResult(
+            known.without(LoopContext.running_deploy)
+        )  # one may start during the steps
     notes = replace(known.notes, is_followed=True, allowed_steps=())
     actions = unlock_messages(known.stored, known.now)
     if known.invocation.is_scheduled:
-        return Plan(known.with_notes(notes), actions)
-    return Plan(known.with_notes(replace(notes, done=("followed",))), actions, then=Then.RETURN)
+        return DutyResult(known.with_notes(notes), actions)
+    return DutyResult(
+        known.with_notes(replace(notes, done=("followed",))), actions, then=LoopControl.RETURN
+    )
 
 
-def share_observation(known: Knowledge) -> Plan | None:
+def share_observation(known: LoopContext) -> DutyResult | None:
     """Let one reconciler observe for a burst of events. Each of many services sends its own, and
     as many observations would exceed ECS's quotas. One waits a moment, and the others end."""
     if known.invocation.maintains or known.limits.services <= _FEW_SERVICES:
@@ -82,29 +86,31 @@ def share_observation(known: Knowledge) -> Plan | None:
     seconds = known.limits.services * _SECONDS_A_SERVICE
     if known.notes.has_turn is None:
         claim = ClaimTurn(at=known.now + seconds, after=known.now + _CLOCK_SECONDS, may_fail=True)
-        return Plan(known, [claim], then=Then.SAME_DUTY)
+        return DutyResult(known, [claim], then=LoopControl.SAME_DUTY)
     if not known.notes.has_turn:
-        return Plan(known, then=Then.RETURN)
+        return DutyResult(known, then=LoopControl.RETURN)
     if known.notes.has_waited:
         return None
-    return Plan(
-        known.with_notes(replace(known.notes, has_waited=True)), sleep=seconds, then=Then.NEXT_ROUND
+    return DutyResult(
+        known.with_notes(replace(known.notes, has_waited=True)),
+        sleep=seconds,
+        then=LoopControl.NEXT_ROUND,
     )
 
 
-def bootstrap(known: Knowledge) -> Plan | None:
+def bootstrap(known: LoopContext) -> DutyResult | None:
     """Start the cluster if that is ours to do, and it has never run."""
-    return Plan(known, [Bootstrap()]) if known.limits.bootstraps else None
+    return DutyResult(known, [Bootstrap()]) if known.limits.bootstraps else None
 
 
-def report_lost_members(known: Knowledge) -> Plan | None:
+def report_lost_members(known: LoopContext) -> DutyResult | None:
     """Have the bootstrap report it if the cluster has lost all its members."""
     if not known.limits.bootstraps or known.notes.no_cluster or known.observation.missing:
         return None
-    return Plan(known, [Bootstrap(known.observation.facts.observation)])
+    return DutyResult(known, [Bootstrap(known.observation.facts.observation)])
 
 
-def forget_emptied_cluster(known: Knowledge) -> Plan | None:
+def forget_emptied_cluster(known: LoopContext) -> DutyResult | None:
     """Forget a cluster that is scaled to zero, so that the next one is the guarded one."""
     if not known.is_scaled_to_zero:
         return None
@@ -115,20 +121,24 @@ def forget_emptied_cluster(known: Knowledge) -> Plan | None:
     ]
     if known.limits.bootstraps and not cluster.nodes:
         actions.append(ForgetBootstrap())
-    return Plan(
-        known.with_notes(replace(known.notes, done=("scaled to zero",))), actions, then=Then.RETURN
+    return DutyResult(
+        known.with_notes(replace(known.notes, done=("scaled to zero",))),
+        actions,
+        then=LoopControl.RETURN,
     )
 
 
-def obey_older_acceptance(known: Knowledge) -> Plan | None:
+def obey_older_acceptance(known: LoopContext) -> DutyResult | None:
     """Forget the guarded cluster if another one answers, which an older command has accepted."""
     is_another = why_another(known.observation.facts, known.identity or Identity())
     if not (is_another and known.older_acceptance):
         return None
-    return Plan(known.without(Knowledge.observation), [Append(Journal.IDENTITY, Identity())])
+    return DutyResult(
+        known.without(LoopContext.observation), [Append(Journal.IDENTITY, Identity())]
+    )
 
 
-def update_state(known: Knowledge) -> Plan | None:
+def update_state(known: LoopContext) -> DutyResult | None:
     """Add to the state what the observation shows: the good version, and the watch's findings."""
     observation = known.observation
     if observation.missing:
@@ -136,11 +146,11 @@ def update_state(known: Knowledge) -> Plan | None:
     event = AtRest(observation.facts, steady=known.invocation.is_scheduled and _is_steady(known))
     situation = known.limits.situation(observation.services, known.now)
     state = transitions.advance(observation.state, event, situation).state
-    known = known.with_reading(Knowledge.state, state)
-    return Plan(known.with_reading(Knowledge.observation, replace(observation, state=state)))
+    known = known.with_input(LoopContext.state, state)
+    return DutyResult(known.with_input(LoopContext.observation, replace(observation, state=state)))
 
 
-def _is_steady(known: Knowledge) -> bool:
+def _is_steady(known: LoopContext) -> bool:
     """Whether a held version runs on the same healthy voters as in the last scheduled run."""
     observation = known.observation
     if not (observation.record and observation.record.holds(observation.services)):
@@ -151,14 +161,14 @@ def _is_steady(known: Knowledge) -> bool:
     return is_whole and last is not None and {*last.healthy} == healthy
 
 
-def save_state(known: Knowledge) -> Plan | None:
+def save_state(known: LoopContext) -> DutyResult | None:
     """Save that state. If another actor was faster, the next observation will do."""
     if known.observation.missing:
         return None
-    return Plan(known, change=Save(known.observation.state, over=known.stored))
+    return DutyResult(known, change=Save(known.observation.state, over=known.stored))
 
 
-def undo_drain(known: Knowledge) -> Plan | None:
+def undo_drain(known: LoopContext) -> DutyResult | None:
     """Send ``done`` after a deployment that has ended halfway. It is tried until a node takes it,
     and then never again: the operator may switch the same thing off."""
     record = known.stored.record
@@ -173,10 +183,10 @@ def undo_drain(known: Knowledge) -> Plan | None:
     ending = f"{record.id} {record.status}"
     if not step or known.done_after == ending:
         return None
-    return Plan(known, [step_action(step, known), Append(Journal.DONE, ending)])
+    return DutyResult(known, [step_action(step, known), Append(Journal.DONE, ending)])
 
 
-def start_repair_or_watch(known: Knowledge) -> Plan | None:
+def start_repair_or_watch(known: LoopContext) -> DutyResult | None:
     """Start the repair loop if it has work, or else the watch after a deployment.
 
     The names of both follow from the last execution. If they start at once, the watch must not
@@ -187,7 +197,7 @@ def start_repair_or_watch(known: Knowledge) -> Plan | None:
         if last.running and not is_watch(last.name):
             return None
         why = known.poll.waits_for
-        return Plan(known, [StartExecution(Machine.REPAIR, last.name, REPAIR, why=why)])
+        return DutyResult(known, [StartExecution(Machine.REPAIR, last.name, REPAIR, why=why)])
     if (
         not is_watched(known.observation)
         or known.last_repair.running
@@ -195,7 +205,9 @@ def start_repair_or_watch(known: Knowledge) -> Plan | None:
     ):
         return None
     why = "Monitoring the nodes for failures, because a deployment just finished."
-    return Plan(known, [StartExecution(Machine.REPAIR, known.last_repair.name, WATCH, why=why)])
+    return DutyResult(
+        known, [StartExecution(Machine.REPAIR, known.last_repair.name, WATCH, why=why)]
+    )
 
 
 def is_watch(execution: str) -> bool:
@@ -203,7 +215,7 @@ def is_watch(execution: str) -> bool:
     return execution.startswith(f"{WATCH}-")
 
 
-def needs_repair(known: Knowledge) -> bool:
+def needs_repair(known: LoopContext) -> bool:
     """Whether the repair loop has work. An outage has no step, but is reported if it lasts."""
     if known.is_scaled_to_zero:
         return False
@@ -213,7 +225,7 @@ def needs_repair(known: Knowledge) -> bool:
     return known.decision.move.pending or may_leave_dead_voters(known) or (wants_tasks and is_down)
 
 
-def may_leave_dead_voters(known: Knowledge) -> bool:
+def may_leave_dead_voters(known: LoopContext) -> bool:
     """Whether a held version votes by itself. Each of its crashes then leaves a dead voter, which
     cannot wait for an event."""
     return known.limits.votes_by_itself and known.decision.poll.rule is Rule.HELD
@@ -227,7 +239,7 @@ def is_watched(observation: Observation) -> bool:
     return bool(state.watch and state.watch.is_on(observation.at))
 
 
-def replace_due_nodes(known: Knowledge) -> Plan | None:
+def replace_due_nodes(known: LoopContext) -> DutyResult | None:
     """Start the deployment that replaces nodes which AWS is going to stop, or say why it waits."""
     observation = known.observation
     if (
@@ -255,15 +267,15 @@ def replace_due_nodes(known: Knowledge) -> Plan | None:
         actions.append(restart)
     elif cause := plan.cause_to_report():
         actions.append(NodesDue(f"{due_text(plan.nodes)} {plan.why}", once=cause))
-    return Plan(known, [*actions, Append(Journal.DUE, plan)])
+    return DutyResult(known, [*actions, Append(Journal.DUE, plan)])
 
 
-def _restart_hung_node(known: Knowledge, last: LastExecution) -> StartExecution | None:
+def _restart_hung_node(known: LoopContext, last: LastExecution) -> StartExecution | None:
     """Return the restart of the one node that hangs. No due node can go before it is back, and at
     their deadline AWS would stop them together. If only a reply was lost, the rules of that
     deployment still take one node at a time."""
     observation = known.observation
-    nodes = hung(observation, known.limits)
+    nodes = find_hung_nodes(observation, known.limits)
     if len(nodes) != 1:
         return None
     task = str(nodes[0].task)
@@ -272,11 +284,16 @@ def _restart_hung_node(known: Knowledge, last: LastExecution) -> StartExecution 
         f"An unresponsive node in {service} is blocking the replacement of nodes that AWS plans "
         "to stop for maintenance."
     )
-    request = {"description": why, "initiator": "AWS", RESTART: service, DUE: {task: Due.UNHEALTHY}}
+    request = {
+        "description": why,
+        "initiator": "AWS",
+        RESTART: service,
+        DUE: {task: ReplacementReason.UNHEALTHY},
+    }
     return StartExecution(Machine.DEPLOY, last.name, DUE, request, why=why)
 
 
-def _restart_request(plan: DuePlan, known: Knowledge) -> dict[str, object]:
+def _restart_request(plan: DuePlan, known: LoopContext) -> dict[str, object]:
     """Return the request that replaces the first due node, and the others of its service. If AWS
     would come during the bake there is none, unless new tasks are known to be failing."""
     request: dict[str, object] = {
@@ -289,13 +306,13 @@ def _restart_request(plan: DuePlan, known: Knowledge) -> dict[str, object]:
     return request
 
 
-def store_log_position(known: Knowledge) -> Plan | None:
+def store_log_position(known: LoopContext) -> DutyResult | None:
     """Store the identity of a healthy cluster, with how far its log is."""
     identity = identity_of(known.observation.facts)
-    return Plan(known, [Append(Journal.IDENTITY, identity)]) if identity else None
+    return DutyResult(known, [Append(Journal.IDENTITY, identity)]) if identity else None
 
 
-def finish_replacement(known: Knowledge) -> Plan | None:
+def finish_replacement(known: LoopContext) -> DutyResult | None:
     """End what a ``replace`` has left, once its node has gone or it has taken too long."""
     cluster = known.observation.facts.observation
     if cluster.replacement is None:
@@ -307,4 +324,4 @@ def finish_replacement(known: Knowledge) -> Plan | None:
     if progress is ReplacementProgress.LATE:
         why = notice.replacement_given_up(cluster)
         known = known.with_news(why)
-    return Plan(known, [FinishReplacement(cluster, node=cluster.replacement.task, why=why)])
+    return DutyResult(known, [FinishReplacement(cluster, node=cluster.replacement.task, why=why)])

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
-from quorumshift.domain.cluster.copies import Comparison
-from quorumshift.domain.deployment.marks import find_stop
+from quorumshift.domain.cluster.replica_consistency import Comparison
+from quorumshift.domain.deployment.metadata import find_stop
 from quorumshift.domain.deployment.poll import (
     REPLACED,
     DeploymentAssessment,
@@ -18,14 +18,15 @@ from quorumshift.domain.deployment.poll import (
 )
 from quorumshift.domain.deployment.progress import (
     Deployment,
+    DeploymentStatus,
     EndedBy,
-    Progress,
 )
-from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import DueNode, Phase, Rule
+from quorumshift.domain.serialization import stored_as
 from quorumshift.guard.model.cache import Cache
-from quorumshift.guard.model.services import Target
+from quorumshift.guard.model.services import EcsDeploymentRef
 
 MOST_ITEMS = 100
 """How many steps and failed tasks an execution keeps."""
@@ -74,7 +75,7 @@ class Bake:
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class UnhealthyPeriod:
     """For how many ``seconds`` a new voter was seen unhealthy again, the last time ``at``.
     ``observations``: those in which the trouble was its own, and not another node's election."""
 
@@ -112,7 +113,9 @@ class Compared:
     odd_before: frozenset[str] = frozenset()
 
     @classmethod
-    def after(cls, last: Compared | None, result: Comparison, facts: Facts, at: float) -> Compared:
+    def after(
+        cls, last: Compared | None, result: Comparison, facts: ClusterAnalysis, at: float
+    ) -> Compared:
         """Return the memory of a comparison of the healthy voters."""
         healthy = facts.health.healthy
         odd = frozenset(str(node.raft_id) for node in healthy if result.outvotes(node.address))
@@ -125,17 +128,17 @@ class Compared:
         )
 
 
-def compared_tasks(facts: Facts) -> frozenset[str]:
+def compared_tasks(facts: ClusterAnalysis) -> frozenset[str]:
     """Return the tasks whose copies a comparison would cover now."""
     return frozenset(node.task or node.address for node in facts.health.healthy)
 
 
 @dataclass(frozen=True, slots=True)
-class Memory:
+class PollHistory:
     """What earlier observations have shown."""
 
     began: float
-    targets: Mapping[str, Target] = field(default_factory=dict)
+    targets: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
     """Service → its deployment, once that was seen as the primary one."""
     voters: tuple[str, ...] = ()
     """The tasks of the healthy voters."""
@@ -164,7 +167,9 @@ class Memory:
     """What the finished bakes have proven; see ``baking``."""
     failed_before: tuple[str, ...] | None = None
     """The tasks that had failed when the rollback began."""
-    troubles: Mapping[str, Trouble] = field(default_factory=dict)
+    unhealthy_periods: Mapping[str, UnhealthyPeriod] = field(
+        default_factory=dict, metadata=stored_as("troubles")
+    )
     """By task."""
     missed: tuple[str, ...] = ()
     """The new voters that were not healthy in the last observation."""
@@ -176,7 +181,7 @@ class Memory:
     """Since when so many nodes are down that the rules release none."""
     none_ready_since: float | None = None
     """Since when no declared node has been ready, although only one of them is away."""
-    blameless: bool = False
+    outage_is_unrelated: bool = field(default=False, metadata=stored_as("blameless"))
     """There is an outage of static nodes, and the new version has not caused it."""
     inherited: tuple[str, ...] | None = None
     """The tasks that ran at the first poll."""
@@ -230,10 +235,10 @@ class NodeByNodeObservation(DeploymentObservation):
 
 
 @dataclass(frozen=True, slots=True)
-class Poll(NodeByNodeObservation):
+class PollState(NodeByNodeObservation):
     """The stored state of an execution, which every view prints."""
 
-    memory: Memory = field(default_factory=lambda: Memory(0.0))
+    memory: PollHistory = field(default_factory=lambda: PollHistory(0.0))
     steps: tuple[DoneStep, ...] = ()
     phase: Phase = Phase.REPLACING
     waits_for: str = ""
@@ -261,24 +266,24 @@ class Poll(NodeByNodeObservation):
     cache: Cache | None = None
 
     @classmethod
-    def first(cls, deployment: str, now: float, deadline: int, phase: Phase) -> Poll:
+    def first(cls, deployment: str, now: float, deadline: int, phase: Phase) -> PollState:
         """Return what the first poll starts from. ``deployment``: its id."""
-        running = Deployment(deployment, Progress.RUNNING)
+        running = Deployment(deployment, DeploymentStatus.RUNNING)
         return cls(
             now,
             0,
             deadline,
             running,
-            memory=Memory(now, steady_since=now, progress_at=now),
+            memory=PollHistory(now, steady_since=now, progress_at=now),
             phase=phase,
         )
 
     @classmethod
-    def without_execution(cls, now: float) -> Poll:
+    def without_execution(cls, now: float) -> PollState:
         """Return what a reconciler starts from."""
         return cls.first("", now, 0, Phase.ENDED)
 
-    def with_more_time(self, seconds: float) -> Poll:
+    def with_more_time(self, seconds: float) -> PollState:
         """Return it after a time in which we could not act, which counts against no node."""
         memory = self.memory
         return replace(self, memory=replace(memory, progress_at=memory.progress_at + seconds))
@@ -288,7 +293,7 @@ class Poll(NodeByNodeObservation):
 class Repairing:
     """The state of the repair loop. ``pause``: seconds until its next poll."""
 
-    poll: Poll
+    poll: PollState
     polls: int = 0
     pause: int = 0
     done: bool = False

@@ -14,11 +14,11 @@ from typing import Any, TypeVar
 from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.adapters.aws.account import one_line
-from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError, Transient
 from quorumshift.ports.system import Clock
-from quorumshift.probe.questions import Left
-from quorumshift.probe.sandbox import surroundings as hook
+from quorumshift.probe.questions import LeftoverResource
+from quorumshift.probe.sandbox import infrastructure as hook
 from quorumshift.probe.sandbox.functions import wait_until_ready
 from quorumshift.probe.sandbox.port import HANDOVER
 
@@ -86,23 +86,25 @@ class Removals:
                 self._made.pop()
             raise
 
-    def carry_out(self) -> tuple[Left, ...]:
+    def carry_out(self) -> tuple[LeftoverResource, ...]:
         """Delete all resources, and return those that are left. Another interrupt aborts this."""
-        left: list[Left] = []
+        left: list[LeftoverResource] = []
         try:
             deadline = self._clock.now() + LONGEST_SECONDS
             while self._made:
                 if why := self._remove(self._made[-1], deadline):
-                    left.append(Left(self._made[-1].what, why, self._made[-1].command))
+                    left.append(LeftoverResource(self._made[-1].what, why, self._made[-1].command))
                 self._made.pop()
         except KeyboardInterrupt:
             self.interrupted = True
             left += self.remaining("interrupted before it was removed")
         return tuple(left)
 
-    def remaining(self, why: str) -> tuple[Left, ...]:
+    def remaining(self, why: str) -> tuple[LeftoverResource, ...]:
         """Return the resources whose deletion has not been tried to its end."""
-        return tuple(Left(made.what, why, made.command) for made in reversed(self._made))
+        return tuple(
+            LeftoverResource(made.what, why, made.command) for made in reversed(self._made)
+        )
 
     def _remove(self, made: _Made, deadline: float) -> str:
         """Delete one resource; return why that failed, or empty if it is gone."""
@@ -111,10 +113,10 @@ class Removals:
             try:
                 made.remove()
             except ClientError as error:
-                if code(error) in _GONE:
+                if aws_error_code(error) in _GONE:
                     return ""
                 why = one_line(error)
-                if code(error) in _FORBIDDEN:
+                if aws_error_code(error) in _FORBIDDEN:
                     return why
             except (BotoCoreError, StillThere, Transient) as error:
                 why = one_line(error)
@@ -261,7 +263,7 @@ def package() -> bytes:
 
 def asked(logs: Any, group: str) -> set[tuple[str, str]]:
     """List (deployment ARN, stage) for each invocation of the hook function."""
-    lines = every(logs.filter_log_events, "events", logGroupName=group)
+    lines = paginate(logs.filter_log_events, "events", logGroupName=group)
     said = [str(line["message"]) for line in lines]
     return {tuple(json.loads(one.removeprefix(_ASKED))) for one in said if one.startswith(_ASKED)}
 
@@ -509,8 +511,10 @@ def once_role_is_known(make: Callable[[], T], clock: Clock) -> T:
         try:
             return make()
         except ClientError as error:
-            is_invalid = code(error).startswith(("InvalidParameter", "ValidationException"))
-            if not (is_invalid and "assume" in message(error)) or clock.now() > deadline:
+            is_invalid = aws_error_code(error).startswith(
+                ("InvalidParameter", "ValidationException")
+            )
+            if not (is_invalid and "assume" in aws_error_message(error)) or clock.now() > deadline:
                 raise
         clock.sleep(PAUSE_SECONDS)
 
@@ -552,7 +556,7 @@ def delete_security_group(ec2: Any, name: str) -> None:
 def delete_family(ecs: Any, family: str) -> None:
     """Deregister and delete all revisions of a family."""
     revisions = functools.partial(
-        every, ecs.list_task_definitions, "taskDefinitionArns", familyPrefix=family
+        paginate, ecs.list_task_definitions, "taskDefinitionArns", familyPrefix=family
     )
     active = list(revisions(status="ACTIVE"))
     for arn in active:

@@ -17,7 +17,7 @@ from quorumshift.domain.rules import Rule
 from quorumshift.guard.model import unlocking
 from quorumshift.guard.model.actions import ReleaseLocks, Tag
 from quorumshift.guard.model.events import Paused, Skipping, Unlocked
-from quorumshift.guard.model.record import Record, Status
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import RanTask, Services, ServiceState
 from quorumshift.guard.model.unlocking import ID_LENGTH, Unlock
 
@@ -132,22 +132,22 @@ class Overruler:
 
     # Pause, and skip
 
-    def unfinished(self) -> Record | None:
+    def unfinished(self) -> DeploymentRecord | None:
         """Return the deployment that runs, is being rolled back, or is held."""
         record = self.deployments.newest()
         services = self.deployments.fleet.services()
         return record if record and (record.is_open or record.holds(services)) else None
 
-    def pause(self, record: Record, by: str) -> bool:
+    def pause(self, record: DeploymentRecord, by: str) -> bool:
         """Hold its next node, or with nobody's name go on. Returns whether it was still running."""
         updated = self._apply(Paused(record.id, by))
-        return updated.id == record.id and updated.status is Status.RUNNING
+        return updated.id == record.id and updated.status is RecordStatus.RUNNING
 
-    def skip(self, record: Record, rule: Rule) -> None:
+    def skip(self, record: DeploymentRecord, rule: Rule) -> None:
         """Let this deployment pass a rule."""
         self._apply(Skipping(record.id, rule))
 
-    def _apply(self, event: Paused | Skipping) -> Record:
+    def _apply(self, event: Paused | Skipping) -> DeploymentRecord:
         """Apply the operator's event, and return the record after it."""
         if not self.deployments.store.has_table:
             raise InvalidRequest(_TOO_OLD)

@@ -301,7 +301,7 @@ def read_fields(text: str | None, **patterns: str) -> dict[str, str] | None:
     return found if all(fits) else None
 
 
-def table(document: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+def get_mapping(document: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     """The object under ``key``, or an empty one."""
     found = document.get(key)
     return found if isinstance(found, Mapping) else {}

@@ -74,7 +74,7 @@ class Tally:
 
 
 @dataclass(frozen=True, slots=True)
-class Sightings:
+class ObserveOnlyState:
     """All that an observing guard remembers."""
 
     condition: Condition

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from quorumshift.domain.data import KeepsUnknownKeys, read_fields
 from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
 from quorumshift.domain.deployment.progress import HookResult, alarm_id
+from quorumshift.domain.serialization import KeepsUnknownKeys, read_fields, stored_as
 
 LONGEST_DESCRIPTION = 256
 """The longest description that CodeDeploy accepts."""
@@ -33,27 +33,27 @@ _WAITS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 
 @dataclass(frozen=True, slots=True)
-class Mark(KeepsUnknownKeys):
+class DeploymentMetadata(KeepsUnknownKeys):
     """The mark in a deployment's description.
 
     ``execution``: twelve hex digits derived from the execution's id.
     ``revision``: the number of the revision that is deployed.
-    ``over``: the number of the revision that served before, if it is known.
+    ``previous_revision``: the number of the revision that served before, if it is known.
     ``irreversible``: the old revision cannot read what the new one stores.
     ``approve``: where it waits for an approval.
     ``unread``: the words that this version does not know.
-    ``was``: the digest that served before, if that revision names its image by a tag.
+    ``previous_digest``: the digest that served before, if that revision names its image by a tag.
     ``ignored_alarm_ids``: the ``alarm_id`` of each alarm that doesn't roll the deployment back.
     ``allows_degraded``: the old nodes need only a quorum.
     """
 
     execution: str
     revision: int
-    over: int | None = None
+    previous_revision: int | None = field(default=None, metadata=stored_as("over"))
     irreversible: bool = False
     approve: tuple[str, ...] = ()
     unread: tuple[str, ...] = ()
-    was: str = ""
+    previous_digest: str = field(default="", metadata=stored_as("was"))
     ignored_alarm_ids: tuple[str, ...] = ()
     allows_degraded: bool = False
 
@@ -64,21 +64,21 @@ class Mark(KeepsUnknownKeys):
         return self.irreversible or self.allows_degraded
 
 
-def mark_for(
+def build_metadata(
     execution_id: str,
     task_definition: str,
     replaces: str = "",
     *,
     irreversible: bool = False,
     approve: tuple[str, ...] = (),
-    was: str = "",
+    previous_digest: str = "",
     ignored_alarms: Iterable[str] = (),
     ignores_all_alarms: bool = False,
     allows_degraded: bool = False,
-) -> Mark:
+) -> DeploymentMetadata:
     """Build the mark of an execution that replaces the revision ``replaces`` with
     ``task_definition``. All three are ARNs."""
-    digest = build_mark(execution_id)[:12]
+    digest = hash_execution_id(execution_id)[:12]
     family, _, revision = task_definition.rpartition(":")
     before, _, over = replaces.rpartition(":")
     served = int(over) if before == family else None
@@ -87,31 +87,31 @@ def mark_for(
         ids = ()
     elif allows_degraded and not ids:
         ids = (_NO_ALARM_ID,)
-    return Mark(
+    return DeploymentMetadata(
         digest,
         int(revision),
         served,
         irreversible,
         approve,
-        was=was,
+        previous_digest=previous_digest,
         ignored_alarm_ids=ids,
         allows_degraded=allows_degraded,
     )
 
 
-def build_mark(execution_id: str) -> str:
+def hash_execution_id(execution_id: str) -> str:
     """Derive 32 hex digits from an execution's id."""
     import hashlib  # only here: it loads OpenSSL, which is slow
 
     return hashlib.sha256(execution_id.encode()).hexdigest()[:32]
 
 
-def describe(description: str, mark: Mark) -> str:
+def describe(description: str, mark: DeploymentMetadata) -> str:
     """Append the mark to ``description``, shortened to what CodeDeploy accepts."""
-    over = f" over r{mark.over}" if mark.over is not None else ""
+    over = f" over r{mark.previous_revision}" if mark.previous_revision is not None else ""
     final = f" {_ONE_WAY}" if mark.irreversible else ""
     asks = "".join(f" {word}" for pause, word in _WAITS.items() if pause in mark.approve)
-    was = f" was:{mark.was}" if mark.was else ""
+    was = f" was:{mark.previous_digest}" if mark.previous_digest else ""
     ignores = f" {_IGNORES}{','.join(mark.ignored_alarm_ids)}" if mark.ignored_alarm_ids else ""
     degraded = f" {_DEGRADED}" if mark.allows_degraded else ""
     options = f"{final}{asks}{was}{ignores}{degraded}"
@@ -120,7 +120,7 @@ def describe(description: str, mark: Mark) -> str:
     return f"{head} {tail}".lstrip()
 
 
-def read_mark(description: str | None) -> Mark | None:
+def parse_metadata(description: str | None) -> DeploymentMetadata | None:
     """Parse the mark in a description, if there is one. Its words may come in any order."""
     found = _MARK.search(description) if description else None
     if found is None:
@@ -136,7 +136,7 @@ def read_mark(description: str | None) -> Mark | None:
     known = (f"r{revision}", f"over r{over}", f"was:{was}", ignores, *flags)
     approve = tuple(pause for pause, word in _WAITS.items() if word in words)
     unread = tuple(word for word in words if word not in known)
-    return Mark(
+    return DeploymentMetadata(
         found[1], revision, over, _ONE_WAY in words, approve, unread, was, ids, _DEGRADED in words
     )
 
@@ -161,7 +161,7 @@ CONTINUE = "Continue"
 """The name of the hook result that records a preemption."""
 
 
-def make_room(execution: str, who: str, what: str) -> HookResult:
+def build_preemption_record(execution: str, who: str, what: str) -> HookResult:
     """Build the record of a preemption, for the evidence of the preempted deployment.
 
     ``execution``: the name of the preempting execution. ``who``: its initiator, or empty. ``what``:

@@ -32,8 +32,8 @@ from quorumshift.domain.deployment.checks import (
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import (
     Deployment,
+    DeploymentStatus,
     HookResult,
-    Progress,
     answers_that_count,
     given_at,
 )
@@ -129,7 +129,7 @@ class MetricAnalyzer:
         ``analysis.shares`` are the traffic steps so far, and ``analysis.found`` is the latest
         result.
         """
-        if observation.deployment.progress is not Progress.RUNNING or not is_analysed(
+        if observation.deployment.progress is not DeploymentStatus.RUNNING or not is_analysed(
             observation.deployment
         ):
             return observation

@@ -19,9 +19,9 @@ from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.identity import identity_of, why_another
 from quorumshift.guard.decisions.outage import says_leaderless
-from quorumshift.guard.model.observation import Limits, Observation
+from quorumshift.guard.model.observation import GuardSettings, Observation
+from quorumshift.guard.model.observe_only_state import Condition, ObserveOnlyState, Sample, Tally
 from quorumshift.guard.model.services import ServiceState, why_twins
-from quorumshift.guard.model.sightings import Condition, Sample, Sightings, Tally
 
 LASTING_SECONDS = {Condition.OUTAGE: 45.0, Condition.SICK: 300.0, Condition.WELL: 30.0}
 """A condition is reported after so long. An election, or ECS's restart of a task, ends sooner."""
@@ -31,7 +31,7 @@ _QUIET_SECONDS = 60.0
 """So long after a deployment has settled, a tool may still go on to its next service."""
 
 
-def sample_of(observation: Observation, limits: Limits) -> Sample:
+def sample_of(observation: Observation, limits: GuardSettings) -> Sample:
     """Return which nodes are out, and whether there is a quorum."""
     cluster = observation.facts.observation
     down: list[str] = []
@@ -62,10 +62,12 @@ def sample_of(observation: Observation, limits: Limits) -> Sample:
 
 
 def _serves(node: Node) -> bool:
-    return bool(node.report and not node.report.complaint) and node.role is not RaftRole.LEARNER
+    return (
+        bool(node.report and not node.report.unhealthy_reason) and node.role is not RaftRole.LEARNER
+    )
 
 
-def _has_quorum(observation: Observation, limits: Limits, not_down: int) -> bool | None:
+def _has_quorum(observation: Observation, limits: GuardSettings, not_down: int) -> bool | None:
     """Deny a quorum only on the word of the nodes or of ECS: our own network may be at fault."""
     cluster = observation.facts.observation
     if cluster.declared:
@@ -85,7 +87,9 @@ def count_outdated(observation: Observation) -> int:
     return sum(len(service.outdated) for service in observation.tasks)
 
 
-def tally_after(seen: Sightings, observation: Observation, limits: Limits) -> Tally | None:
+def tally_after(
+    seen: ObserveOnlyState, observation: Observation, limits: GuardSettings
+) -> Tally | None:
     """Return the tally with one more observation; ``None``: nobody deploys. A deployment that was
     reported as stuck gets a new tally when it moves again."""
     sample = sample_of(observation, limits)
@@ -122,7 +126,7 @@ def tally_after(seen: Sightings, observation: Observation, limits: Limits) -> Ta
     )
 
 
-def _may_be_election(sample: Sample, seen: Sightings, observation: Observation) -> bool:
+def _may_be_election(sample: Sample, seen: ObserveOnlyState, observation: Observation) -> bool:
     """Whether a majority is up, and has not been without a leader for long."""
     if sample.quorum is not False or find_lost_quorum(observation.facts.observation):
         return False
@@ -136,7 +140,7 @@ def _harm(sample: Sample) -> tuple[int, int]:
 
 
 def _with_timestamps(
-    tally: Tally, observation: Observation, limits: Limits
+    tally: Tally, observation: Observation, limits: GuardSettings
 ) -> tuple[Tally, tuple[str, ...]]:
     """Add what ECS proves about the time before the first observation, which waits for an event and
     two cold starts. Also returns the nodes that were down in the end."""
@@ -198,7 +202,7 @@ def _waits(tally: Tally, was_out: Sequence[str], sample: Sample) -> dict[str, tu
     return waits
 
 
-def _skips_bake(tally: Tally, observation: Observation, limits: Limits) -> bool:
+def _skips_bake(tally: Tally, observation: Observation, limits: GuardSettings) -> bool:
     """Whether two old tasks are gone sooner after the deployment's start than a bake takes."""
     updated = (service for service in observation.tasks if service.name in tally.services)
     gone = sum(service.desired - len(service.outdated) for service in updated)
@@ -221,7 +225,7 @@ def has_lost_quorum(tally: Tally, observation: Observation) -> bool | None:
     return tally.was_lost or (None if is_likely else False)
 
 
-def is_over(tally: Tally, limits: Limits) -> bool:
+def is_over(tally: Tally, limits: GuardSettings) -> bool:
     """Whether the deployment has settled, or has not moved for as long as a node may take."""
     quiet = tally.last.at - max(tally.busy_at, tally.moved_at)
     return quiet >= _QUIET_SECONDS or tally.last.at - tally.moved_at >= limits.node_seconds
@@ -230,7 +234,7 @@ def is_over(tally: Tally, limits: Limits) -> bool:
 # The words
 
 
-def report_of(tally: Tally, observation: Observation, limits: Limits) -> str:
+def report_of(tally: Tally, observation: Observation, limits: GuardSettings) -> str:
     """Say what was seen of a deployment, what a guard would have done, and what was not seen."""
     began = f"{datetime.fromtimestamp(tally.began, UTC):%Y-%m-%d %H:%M} UTC"
     which = f"The deployment of {and_list(tally.services) or 'the cluster'} at {began}"
@@ -291,7 +295,7 @@ def _quorum_text(tally: Tally, observation: Observation) -> str:
     return "The cluster had a quorum at every poll."
 
 
-def _waits_text(tally: Tally, limits: Limits) -> str:
+def _waits_text(tally: Tally, limits: GuardSettings) -> str:
     waits = [
         f"for {_nodes_text(tally.waits[name])} before replacing {name}"
         if name not in tally.waits[name]

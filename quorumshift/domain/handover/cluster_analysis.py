@@ -27,7 +27,7 @@ from quorumshift.domain.handover.locks import locked
 
 
 @dataclass(frozen=True)
-class Facts:
+class ClusterAnalysis:
     """An observation, and what follows from it whatever the goal is. Each fact is computed once."""
 
     observation: ClusterObservation
@@ -99,10 +99,12 @@ class Facts:
 
 def derive_facts(
     observation: ClusterObservation, capabilities: Capabilities, policy: Policy
-) -> Facts:
+) -> ClusterAnalysis:
     """Return the facts of one observation. Never raises."""
     problems = membership_problems(observation, policy, capabilities.limited_contract)
-    return Facts(observation, capabilities, policy, health_of(observation, policy), problems)
+    return ClusterAnalysis(
+        observation, capabilities, policy, health_of(observation, policy), problems
+    )
 
 
 def why_unfit(node: Node, leader: Node, policy: Policy) -> str:

@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.cluster.storage import Storage
 from quorumshift.domain.deployment.percentages import Percentages, unguarded_text
 from quorumshift.domain.request.images import lacking, repository_of
-from quorumshift.guard.model.observation import Limits
+from quorumshift.guard.model.observation import GuardSettings
 
 if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
@@ -36,11 +36,13 @@ _SHARED_STORAGE = {
 with the task (Amazon ECS Developer Guide, "Use Amazon EBS volumes with Amazon ECS")."""
 
 
-def limits_of(settings: Settings, *, compares: bool = False, promotes: bool = False) -> Limits:
+def limits_of(
+    settings: Settings, *, compares: bool = False, promotes: bool = False
+) -> GuardSettings:
     """Return what the decisions need of the settings. ``compares``, ``promotes``: whether the
     server can compare its copies, and gives new nodes a vote by itself."""
     kind = registry.server_kind(settings.dialect)
-    return Limits(
+    return GuardSettings(
         settings.manages_members,
         settings.node_minutes * 60,
         settings.node_bake_seconds,

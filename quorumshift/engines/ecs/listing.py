@@ -9,10 +9,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, code, every
+from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
-from quorumshift.domain.deployment.marks import Mark, read_mark
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
 from quorumshift.domain.deployment.progress import REQUEST_DETAILS_KEY
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY, STARTED_AT_KEY
 from quorumshift.ports.deployments import Evidence
@@ -67,10 +67,10 @@ class ListedDeployments:
         arguments: dict[str, Any] = {**self._service_arguments, "maxResults": _PAGE_SIZE, **filters}
         try:
             summaries = list(
-                every(self._ecs.list_service_deployments, "serviceDeployments", **arguments)
+                paginate(self._ecs.list_service_deployments, "serviceDeployments", **arguments)
             )
         except ClientError as error:
-            if code(error) != "UnsupportedFeatureException":
+            if aws_error_code(error) != "UnsupportedFeatureException":
                 raise
             return []
         return sorted(summaries, key=lambda summary: summary["createdAt"], reverse=True)
@@ -86,13 +86,13 @@ class ListedDeployments:
             }
             yield from (by_arn[arn] for arn in batch if arn in by_arn)
 
-    def list_ours(self, **filters: Any) -> Iterator[tuple[dict[str, Any], Mark]]:
+    def list_ours(self, **filters: Any) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
         """Lazily yield the deployments that quorumshift started, with their marks, newest first.
 
         Another tool's deployment inherits the service's mark, so only the oldest one with each mark
         is ours.
         """
-        candidate: tuple[dict[str, Any], Mark] | None = None
+        candidate: tuple[dict[str, Any], DeploymentMetadata] | None = None
         for details in self.describe_all(
             [summary["serviceDeploymentArn"] for summary in self.list_summaries(**filters)]
         ):
@@ -122,10 +122,10 @@ class ListedDeployments:
         age = deployment["createdAt"].timestamp() - float(details.get(STARTED_AT_KEY) or 0)
         return str(details[DESCRIPTION_KEY]) if abs(age) <= MAX_MARK_AGE_SECONDS else ""
 
-    def mark(self, details: Mapping[str, Any]) -> Mark | None:
+    def mark(self, details: Mapping[str, Any]) -> DeploymentMetadata | None:
         """Return the mark that identifies the deployment's execution and options, or ``None`` if it
         isn't ours."""
-        return read_mark(self.read_description(details))
+        return parse_metadata(self.read_description(details))
 
     @functools.cached_property
     def _arn_prefix(self) -> str:
