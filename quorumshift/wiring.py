@@ -37,8 +37,8 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.policy import Capabilities, Policy
-    from quorumshift.domain.deployment.metadata import StopRequest
     from quorumshift.domain.deployment.progress import Deployment
+    from quorumshift.domain.deployment.stop_records import StopRequest
     from quorumshift.domain.maintenance.plan import DuePlan
     from quorumshift.domain.messages.outcome import Messages
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts

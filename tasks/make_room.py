@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.deployment.metadata import build_preemption_record
+from quorumshift.domain.deployment.stop_records import build_preemption_record
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.starting import Preemption, Preemptor

@@ -17,7 +17,7 @@ from infra.resources import balancer_name
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.settings import bootstrap_table, evidence_group, owner_table
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
-from quorumshift.domain.deployment.metadata import TAG as SUSPENDED_TAG
+from quorumshift.domain.deployment.scaling_suspension import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
 from quorumshift.domain.request.images import private_registry
 from quorumshift.function_specs import (

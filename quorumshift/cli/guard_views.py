@@ -38,17 +38,13 @@ from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.serialization import get_mapping, to_json
 from quorumshift.domain.text import and_list
-from quorumshift.guard.decisions.advice import (
-    READ_LOGS,
-    find_hung_nodes,
-    next_step,
-    on_hold,
-    takes_a_fix,
-    with_advice,
-)
+from quorumshift.guard.decisions.advice import READ_LOGS, next_step, with_advice
+from quorumshift.guard.decisions.availability import takes_a_fix
 from quorumshift.guard.decisions.change.comparison import left_behind
+from quorumshift.guard.decisions.current_deployment import find_held_record
 from quorumshift.guard.decisions.gaps import gaps_of_growth
 from quorumshift.guard.decisions.outage import lacks_quorum
+from quorumshift.guard.decisions.problem_nodes import find_hung_nodes
 from quorumshift.guard.decisions.requests import goes_back
 from quorumshift.guard.decisions.revisions import changing, edits_first_service, versions_beside
 from quorumshift.guard.model.actions import Overrule
@@ -138,7 +134,7 @@ class GuardViews(Views):
         found = super().health(seen, gaps)
         if is_lost := lacks_quorum(seen):
             found["quorum"] = False
-        if not advice and (record := on_hold(known)):
+        if not advice and (record := find_held_record(known)):
             twins = bool((hold := self.hold()) and hold.twins)
             command = record.suggest_hold_command(twins=twins) or None
             return found | {

@@ -314,7 +314,7 @@ class Service(Wiring):
     ) -> DeploymentStopper:
         """Build the stopper for the operator ``who``, by default this machine's user. ``tell``
         shows progress."""
-        from quorumshift.domain.deployment.metadata import StopRequest
+        from quorumshift.domain.deployment.stop_records import StopRequest
         from quorumshift.domain.request.request import first_line
 
         request = StopRequest(first_line(who) or somebody(), first_line(why))

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, cast
 
 from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
-from quorumshift.domain.deployment.metadata import build_preemption_record as preempted_by
+from quorumshift.domain.deployment.stop_records import build_preemption_record as preempted_by
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.guard.aws.fleet import NamedAlarms

@@ -12,8 +12,8 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.approval import Approval, ApprovalPoint, approval_of
-from quorumshift.domain.deployment.metadata import StopRequest, find_stop
 from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.stop_records import StopRequest, find_stop
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import nodes_are

@@ -13,8 +13,8 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replica_consistency import Agreement, kept_by_alarm
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.metadata import DEGRADED_ROLLBACK
 from quorumshift.domain.deployment.progress import WAS_STOPPED, DeploymentStatus, HookResult
+from quorumshift.domain.deployment.stop_records import DEGRADED_ROLLBACK
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.memory import Iteration, StepResult

@@ -12,8 +12,8 @@ from quorumshift.domain.deployment.budgets import (
     LONGEST_EXECUTION_SECONDS,
     PREEMPTION_TIMEOUT_SECONDS,
 )
-from quorumshift.domain.deployment.metadata import DEGRADED_ROLLBACK
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
+from quorumshift.domain.deployment.stop_records import DEGRADED_ROLLBACK
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.serialization import stored_as

@@ -13,9 +13,10 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.approval import is_final, may_be_final
-from quorumshift.domain.deployment.metadata import StopRequest, unread_text
+from quorumshift.domain.deployment.metadata import unread_text
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.deployment.step_task import format_stop_command
+from quorumshift.domain.deployment.stop_records import StopRequest
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, may_have_deployment
 from quorumshift.domain.messages.failure import STEPS_CONTINUE

@@ -7,7 +7,7 @@ from typing import Any
 from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
-from quorumshift.guard.decisions.advice import takes_a_fix
+from quorumshift.guard.decisions.availability import takes_a_fix
 from quorumshift.guard.starting import is_repair
 from tasks.rolling.wiring import deployments, observe_cluster
 from tasks.verify_raft import handler as wait_until_healthy

@@ -9,16 +9,14 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.recovery.gaps import QUORUM_LOST, ProtectionGap
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.advice import (
-    WITHOUT_SNAPSHOT,
+from quorumshift.guard.decisions.advice import WITHOUT_SNAPSHOT, next_step, with_advice
+from quorumshift.guard.decisions.availability import (
+    find_static_outage,
     is_down,
-    next_step,
-    on_hold,
-    outage_of,
     takes_a_fix,
     why_no_quorum,
-    with_advice,
 )
+from quorumshift.guard.decisions.current_deployment import find_held_record
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.identity import outsiders, sparing
 from quorumshift.guard.model.journals import Identity
@@ -301,8 +299,12 @@ def test_only_too_few_tasks_are_excused_by_the_key():
 
 def test_an_outage_is_only_that_of_static_nodes_whose_services_are_there():
     seen = observation(OLD, desired=1, **TWO)
-    assert outage_of(seen, STATIC)
-    assert outage_of(seen, MANAGED) is outage_of(replace(seen, missing=("s3",)), STATIC) is None
+    assert find_static_outage(seen, STATIC)
+    assert (
+        find_static_outage(seen, MANAGED)
+        is find_static_outage(replace(seen, missing=("s3",)), STATIC)
+        is None
+    )
 
 
 def test_a_managed_cluster_is_down_without_a_quorum_and_not_without_tasks():
@@ -313,7 +315,10 @@ def test_a_managed_cluster_is_down_without_a_quorum_and_not_without_tasks():
 def test_a_hold_is_over_once_its_version_is_the_good_one():
     seen = observation("new1 | new1 | new1", three(**HELD), desired=1)
     good = replace(seen.state, good=each(version, "new1 new1 new1"))
-    assert (on_hold(seen), on_hold(replace(seen, state=good))) == (seen.record, None)
+    assert (find_held_record(seen), find_held_record(replace(seen, state=good))) == (
+        seen.record,
+        None,
+    )
 
 
 def test_nothing_hangs_in_a_cluster_that_we_do_not_understand():

@@ -7,7 +7,7 @@ import pytest
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions import baking
-from quorumshift.guard.decisions.verdict import new_nodes
+from quorumshift.guard.decisions.node_history import new_nodes
 from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.poll_state import Bake, PollHistory, UnhealthyPeriod
 from tests.domain.handover.model.worlds import ETCD

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.metadata import StopRequest
 from quorumshift.domain.deployment.poll import assess_deployment
 from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.domain.deployment.stop_records import StopRequest
 from quorumshift.domain.rules import Phase, Rule
 from quorumshift.domain.serialization import to_json
 from quorumshift.guard.model.cache import Cache

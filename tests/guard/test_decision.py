@@ -11,7 +11,7 @@ from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import Alarm, EndedBy, HookResult, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase, Rule
-from quorumshift.guard.decisions import verdict
+from quorumshift.guard.decisions import node_history, verdict
 from quorumshift.guard.decisions.decision import decide
 from quorumshift.guard.decisions.rules import place_of
 from quorumshift.guard.model.observation import GuardSettings
@@ -67,7 +67,7 @@ def decided(text, known=None, limits=STATIC, *, memory=None, poll=None, seen=Non
     last = replace(PollState.first("r-1", 900.0, 3600, phase), at=999.0)
     new = (task for one in found.tasks for task in one.current if "good0" not in task)
     steady = replace(
-        verdict.remember_cluster(last, found),
+        node_history.remember_cluster(last, found),
         steady_since=900.0,
         progress_at=900.0,
         targets={} if phase is Phase.ROLLING_BACK else known.targets,
@@ -671,7 +671,7 @@ def test_a_rollback_may_skip_its_bake_too():
 def alone(text, known=None, since=900.0, missing=(), **keys):
     seen = replace(observation(text, known, **{"desired": 3} | keys), missing=missing)
     last = PollState.without_execution(900.0)
-    memory = replace(verdict.remember_cluster(last, seen), steady_since=since)
+    memory = replace(node_history.remember_cluster(last, seen), steady_since=since)
     found = decide(seen, replace(last, memory=memory), MANAGED)
     assert (found.state, found.poll.phase, found.poll.deployment) == (
         seen.state,

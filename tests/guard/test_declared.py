@@ -8,7 +8,7 @@ from quorumshift.domain.cluster.observation import Colour, MemberListSource
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
-from quorumshift.guard.decisions import verdict
+from quorumshift.guard.decisions import node_history
 from quorumshift.guard.decisions.advice import if_held, next_step
 from quorumshift.guard.decisions.outage import may_be_cluster_wide_unreadiness
 from quorumshift.guard.decisions.verdict import awaits_spare
@@ -204,7 +204,7 @@ def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it
 @pytest.mark.parametrize(("keys", "applied"), [({}, {"s2/new1/0": 100}), (CLUSTER, {})])
 def test_only_a_raft_has_a_log_that_loads(keys, applied):
     seen = observation(ONE, n2=NO, term=0, **keys)
-    assert verdict.remember_loading(test_verdict.STEADY, seen).applied == applied
+    assert node_history.remember_loading(test_verdict.STEADY, seen).applied == applied
 
 
 def test_only_the_one_service_of_all_nodes_has_no_twins():

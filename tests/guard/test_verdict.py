@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase, Rule
-from quorumshift.guard.decisions import verdict
+from quorumshift.guard.decisions import node_history, verdict
 from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.poll_state import (
     Bake,
@@ -61,20 +61,20 @@ def changes(before, after):
 
 def of_cluster(last, text=MIXED, known=None, **keys):
     seen = observation(text, known or record(), **keys)
-    return changes(last.memory, verdict.remember_cluster(last, seen))
+    return changes(last.memory, node_history.remember_cluster(last, seen))
 
 
 def test_a_steady_cluster_changes_nothing():
     assert of_cluster(poll()) == of_cluster(poll(), **UNKNOWN, term=8) == {}
     last = poll()
-    assert verdict.remember_cluster(last, observation(MIXED)) == last.memory
+    assert node_history.remember_cluster(last, observation(MIXED)) == last.memory
 
 
 @pytest.mark.parametrize(("misses", "is_steady"), [(1, True), (2, False)])
 def test_one_missed_reply_does_not_unsettle_it(misses, is_steady):
     last = poll()
     for keys in [{"n2": DOWN}] * misses + [{}]:
-        last = replace(last, memory=verdict.remember_cluster(last, observation(MIXED, **keys)))
+        last = replace(last, memory=node_history.remember_cluster(last, observation(MIXED, **keys)))
     assert (last.memory == poll().memory) is is_steady
 
 
@@ -152,7 +152,7 @@ def test_a_poll_remembers_the_data_that_only_one_member_had_when_it_last_respond
 
 def of_version(memory=None, gap=2.0, known=None, **keys):
     before, known = replace(STEADY, **memory or {}), known or record()
-    after = verdict.remember_version(before, observation(MIXED, known, **keys), known, gap)
+    after = node_history.remember_version(before, observation(MIXED, known, **keys), known, gap)
     return changes(before, after)
 
 
@@ -234,7 +234,7 @@ def test_elections_from_before_the_new_version_do_not_count_against_it():
     before = {"elections": (990.0,), "voted": {}}
     assert (of_version(before, n2=OUTSIDE), of_version(before)) == ({"elections": ()}, {})
     seen = observation("good0 new1 new1 > new1", n2=OUTSIDE)
-    assert verdict.remember_version(replace(STEADY, **before), seen, record(), 1.0).elections
+    assert node_history.remember_version(replace(STEADY, **before), seen, record(), 1.0).elections
 
 
 def fault(last=None, text=MIXED, known=None, limits=LIMITS, **keys):
@@ -313,7 +313,9 @@ def test_an_unlocked_node_may_come_back_with_another_directory():
     seen = replace(
         seen, tasks=(replace(seen.tasks[0], unlocked=seen.tasks[0].tasks, outdated=frozenset()),)
     )
-    assert verdict.remember_cluster(poll({"data_places": {"s0": (1,)}}), seen).data_places == {}
+    assert (
+        node_history.remember_cluster(poll({"data_places": {"s0": (1,)}}), seen).data_places == {}
+    )
 
 
 def test_ecs_may_give_it_up():
@@ -430,14 +432,14 @@ def test_the_locks_of_outdated_tasks_must_not_run_out():
 )
 def test_a_short_lock_is_remembered_until_it_is_renewed(before, minutes, since):
     seen = observation(MIXED, n0=short_lock(minutes))
-    assert verdict.remember_cluster(poll({"short_since": before}), seen).short_since == since
+    assert node_history.remember_cluster(poll({"short_since": before}), seen).short_since == since
 
 
 def test_nodes_with_expiring_locks_are_listed_in_order():
     seen = observation(MIXED, n0=short_lock(1), n1=short_lock(1))
     turned = replace(seen.facts.observation, nodes=seen.facts.observation.nodes[::-1])
     seen = replace(seen, facts=replace(seen.facts, observation=turned))
-    assert "on n0, n1 and" in verdict.why_locks_run_out(seen)
+    assert "on n0, n1 and" in node_history.why_locks_run_out(seen)
 
 
 def test_a_node_has_node_minutes():

@@ -6,7 +6,7 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
 from quorumshift.guard.decisions import waits
-from quorumshift.guard.decisions.verdict import new_nodes
+from quorumshift.guard.decisions.node_history import new_nodes
 from quorumshift.guard.model.poll_state import PollHistory
 from tests.guard.observations import DOWN, LEARNS, OUTSIDE, observation, says
 from tests.guard.situations import record

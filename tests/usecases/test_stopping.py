@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.deployment.metadata import StopRequest
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStage,
     DeploymentStatus,
     StageStatus,
 )
+from quorumshift.domain.deployment.stop_records import StopRequest
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS

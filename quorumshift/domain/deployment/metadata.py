@@ -9,12 +9,12 @@ mark after its execution has ended.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
-from quorumshift.domain.deployment.progress import HookResult, alarm_id
-from quorumshift.domain.serialization import KeepsUnknownKeys, read_fields, stored_as
+from quorumshift.domain.deployment.progress import alarm_id
+from quorumshift.domain.serialization import KeepsUnknownKeys, stored_as
 
 LONGEST_DESCRIPTION = 256
 """The longest description that CodeDeploy accepts."""
@@ -155,121 +155,3 @@ def unread_text(words: Sequence[str]) -> str:
 def _number(prefix: str, words: Sequence[str]) -> int | None:
     found = (re.fullmatch(f"{prefix}([0-9]+)", word) for word in words)
     return next((int(one[1]) for one in found if one), None)
-
-
-CONTINUE = "Continue"
-"""The name of the hook result that records a preemption."""
-
-
-def build_preemption_record(execution: str, who: str, what: str) -> HookResult:
-    """Build the record of a preemption, for the evidence of the preempted deployment.
-
-    ``execution``: the name of the preempting execution. ``who``: its initiator, or empty. ``what``:
-    what it deploys.
-    """
-    by = f" of {who}" if who else ""
-    reason = f"the execution {execution}{by} deploys {what} instead"
-    return HookResult(CONTINUE, False, reason, {"execution": execution})
-
-
-DEGRADED_ROLLBACK = HookResult(
-    "AllowDegraded", True, "the execution that replaces this deployment allows a degraded cluster"
-)
-"""The evidence that extends ``allowDegraded`` to the rollback of a preempted deployment."""
-
-STOP = "Stop"
-"""The name of the hook result that records a ``quorumshift stop``."""
-_EARLY = " before a deployment existed"
-_CAUSE = re.compile(f"stopped by (?!hand \\()(.+?){_EARLY}(?:: (.*))?")
-
-
-@dataclass(frozen=True, slots=True)
-class StopRequest:
-    """Who ran ``quorumshift stop`` (``by``), and why (``reason``, which may be empty).
-
-    Neither engine stores that. So it is written to the deployment's evidence, or into the cause of
-    an execution that has no deployment yet.
-    """
-
-    by: str
-    reason: str = ""
-
-    def text(self, when: str = "") -> str:
-        """Render it like ``stopped by ada: the menu is empty``."""
-        return f"stopped by {self.by}{when}{self.reason and f': {self.reason}'}"
-
-    @property
-    def cause(self) -> str:
-        """The cause of an execution that is stopped before it has a deployment."""
-        return self.text(_EARLY)
-
-    @property
-    def record(self) -> HookResult:
-        """The entry for the evidence log. It counts as passed, so that it stops nothing by itself
-        if the engine refuses the operator's stop."""
-        evidence = {"by": self.by, "comment": self.reason}
-        return HookResult(STOP, False, self.text(), evidence, consequence=True)
-
-
-def find_stop(checks: Iterable[HookResult], cause: str = "") -> StopRequest | None:
-    """Return the request that these results or this cause of an execution record."""
-    for check in checks:
-        if check.name == STOP and check.evidence.get("by"):
-            return StopRequest(str(check.evidence["by"]), str(check.evidence.get("comment") or ""))
-    found = _CAUSE.fullmatch(cause)
-    return StopRequest(found[1], found[2] or "") if found else None
-
-
-TAG = "quorumshift:suspended:"
-"""The prefix of a suspension's tag key. The deployment's id follows."""
-SUSPENSIONS = (
-    "DynamicScalingInSuspended",
-    "DynamicScalingOutSuspended",
-    "ScheduledScalingSuspended",
-)
-"""The three parts of ``SuspendedState`` in Application Auto Scaling."""
-_LETTERS = dict(zip("ios", SUSPENSIONS, strict=True))
-_BEFORE = "before:"
-
-
-@dataclass(frozen=True, slots=True)
-class Suspension:
-    """Records which parts of auto scaling were suspended (``before``) when ``deployment`` suspended
-    all of them.
-
-    A tag on the scalable target holds the record, so that anyone who finds scaling suspended can
-    restore it. Each deployment has its own tag: AWS removes a tag whatever its value, and a removal
-    may arrive after the next deployment has started.
-    """
-
-    deployment: str
-    before: frozenset[str] = frozenset()
-
-    def key(self) -> str:
-        """The key of the tag: ``quorumshift:suspended:d-ABC123``."""
-        return TAG + self.deployment
-
-    def text(self) -> str:
-        """The value of the tag: ``before:is``, with a letter each for in, out and scheduled."""
-        return _BEFORE + "".join(letter for letter, name in _LETTERS.items() if name in self.before)
-
-    def after(self, now: frozenset[str]) -> frozenset[str]:
-        """Return what stays suspended after the deployment: what was suspended before it, unless
-        somebody has resumed that since. ``now``: what is suspended now."""
-        return self.before & now
-
-
-def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
-    """Parse the records among a target's tags, by deployment. Malformed ones are skipped."""
-    found = {}
-    for key, text in tags.items():
-        deployment, fields = key.removeprefix(TAG), read_fields(text, before="[ios]*")
-        if key.startswith(TAG) and fields:
-            before = frozenset(_LETTERS[letter] for letter in fields["before"])
-            found[deployment] = Suspension(deployment, before)
-    return found
-
-
-def suspended(state: Mapping[str, object]) -> frozenset[str]:
-    """The parts of a ``SuspendedState`` that are suspended. A part that is missing is not."""
-    return frozenset(name for name in SUSPENSIONS if state.get(name))

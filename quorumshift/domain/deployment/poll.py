@@ -23,7 +23,6 @@ from quorumshift.domain.deployment.approval import (
 )
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.checks import BETWEEN_STEPS, refused_by_own
-from quorumshift.domain.deployment.metadata import CONTINUE, find_stop
 from quorumshift.domain.deployment.progress import (
     Alarm,
     Deployment,
@@ -33,6 +32,7 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
     TaskFailure,
 )
+from quorumshift.domain.deployment.stop_records import CONTINUE, find_stop
 from quorumshift.domain.deployment.traffic_shift import CHECK_RULES, UNSHIFTED
 from quorumshift.domain.serialization import stored_as
 

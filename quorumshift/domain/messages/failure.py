@@ -10,7 +10,7 @@ from __future__ import annotations
 import shlex
 from dataclasses import dataclass
 
-from quorumshift.domain.deployment.metadata import CONTINUE
+from quorumshift.domain.deployment.stop_records import CONTINUE
 from quorumshift.domain.execution_state import DeployState
 
 _LONGEST_TEXT = 4000

@@ -33,8 +33,8 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import Node
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.rules import Gate, Rule
+from quorumshift.guard.decisions.node_history import started_nodes
 from quorumshift.guard.decisions.nodes import may_lead_first
-from quorumshift.guard.decisions.verdict import started_nodes
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import Bake, PollHistory, PollState, UnhealthyPeriod
 from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord

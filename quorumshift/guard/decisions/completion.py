@@ -12,7 +12,7 @@ from quorumshift.domain.deployment.poll import (
 )
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.rules import Gate, Phase, Rule
-from quorumshift.guard.decisions import copies, verdict
+from quorumshift.guard.decisions import copies, node_history, verdict
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.model.events import Completed
 from quorumshift.guard.model.moves import Decision, Move
@@ -93,7 +93,7 @@ def _only_others_are_down(
 ) -> bool:
     """Whether every node that's down is hung or cut off, in a task that predates this execution.
     Neither waiting nor a rollback would fix that."""
-    new = () if record.rolls_back else verdict.new_nodes(observation, record, memory)
+    new = () if record.rolls_back else node_history.new_nodes(observation, record, memory)
     down = [
         node for node in observation.nodes if node.task not in {*observation.healthy_tasks, None}
     ]

@@ -10,7 +10,7 @@ from dataclasses import replace
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import completion, evidence, labels, unblocking, verdict, waits
-from quorumshift.guard.decisions.advice import why_no_quorum
+from quorumshift.guard.decisions.availability import why_no_quorum
 from quorumshift.guard.decisions.change.follow import superseded
 from quorumshift.guard.decisions.change.transitions import advance
 from quorumshift.guard.decisions.choice import Chooser

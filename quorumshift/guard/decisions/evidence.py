@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import answers_that_count
-from quorumshift.guard.decisions import baking, labels, verdict, waits
-from quorumshift.guard.decisions.advice import find_urgent_advice, if_held, is_down, outage_of
+from quorumshift.guard.decisions import baking, labels, node_history, verdict, waits
+from quorumshift.guard.decisions.advice import find_urgent_advice, if_held
+from quorumshift.guard.decisions.availability import find_static_outage, is_down
 from quorumshift.guard.decisions.outage import LASTING_SECONDS, may_be_cluster_wide_unreadiness
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import MOST_ITEMS, WAIT, PollHistory, PollState
@@ -16,7 +17,7 @@ from quorumshift.guard.model.services import primary_by_service, select
 
 def start_poll(observation: Observation, last: PollState, limits: GuardSettings) -> PollState:
     """Return the last poll, updated with the state of the cluster."""
-    memory = verdict.remember_cluster(last, observation)
+    memory = node_history.remember_cluster(last, observation)
     return replace(
         last,
         at=observation.at,
@@ -30,7 +31,7 @@ def start_poll(observation: Observation, last: PollState, limits: GuardSettings)
         aws_error="",
         labels=labels.labels_of(observation, last.labels) if last.deployment.id else {},
         assessment=WAIT,
-        memory=verdict.remember_silence(memory, observation),
+        memory=node_history.remember_silence(memory, observation),
     )
 
 
@@ -79,7 +80,7 @@ def judge(
     the number of seconds since the previous observation."""
     if gap >= LAG_SECONDS:
         poll = poll.with_more_time(gap)
-    memory = verdict.remember_loading(poll.memory, observation)
+    memory = node_history.remember_loading(poll.memory, observation)
     memory = baking.remember_hangs(memory, observation, record, limits)
     memory = _with_downtime(memory, observation, record, limits)
     awaits = _awaits_version(observation, poll, record, limits)
@@ -90,7 +91,7 @@ def judge(
     if observation.unlock:  # what the operator does to the nodes says nothing about the version
         memory = replace(memory, progress_at=poll.at, unhealthy_periods={}, elections=())
     else:
-        memory = verdict.remember_version(memory, observation, record, gap)
+        memory = node_history.remember_version(memory, observation, record, gap)
     if not memory.fault:
         fault = verdict.find_fault(replace(poll, memory=memory), observation, record, limits)
         memory = replace(memory, fault=fault, fault_at=poll.at)
@@ -108,7 +109,9 @@ def _with_downtime(
     ):
         return memory  # the nodes weren't ready before this one restarted, so the outage continues
     since = memory.down_since or now
-    memory = verdict.remember_outage(memory, observation, record, outage_of(observation, limits))
+    memory = node_history.remember_outage(
+        memory, observation, record, find_static_outage(observation, limits)
+    )
     if is_down(observation, limits):
         return replace(memory, down_since=since)
     if now - since >= LASTING_SECONDS:
@@ -123,5 +126,5 @@ def _awaits_version(
     wait counts, except for capacity."""
     if record.rolls_back:
         return not waits.lacks_capacity(poll, observation)
-    new = verdict.new_nodes(observation, record, poll.memory)
+    new = node_history.new_nodes(observation, record, poll.memory)
     return waits.awaits_version(poll, observation, record, new, managed=limits.managed)

@@ -9,7 +9,7 @@ from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, first_exp
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.advice import what_to_do, with_advice
 from quorumshift.guard.decisions.identity import GROWN
-from quorumshift.guard.decisions.verdict import why_locks_run_out
+from quorumshift.guard.decisions.node_history import why_locks_run_out
 from quorumshift.guard.model.observation import GuardSettings, Observation
 
 _HELD = "held-"

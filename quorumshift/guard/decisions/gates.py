@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.observation import Node
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint, approval_of
 from quorumshift.domain.rules import Gate, Rule
-from quorumshift.guard.decisions import baking, verdict
+from quorumshift.guard.decisions import baking, node_history, verdict
 from quorumshift.guard.decisions.rules import GATES, RULES, During
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.poll_state import PollState
@@ -81,7 +81,7 @@ class GateContext:
     def unchecked(self) -> list[Node]:
         """The healthy new nodes that have not been checked."""
         memory = self.poll.memory
-        new = verdict.new_nodes(self.observation, self.record, memory) if self.record else ()
+        new = node_history.new_nodes(self.observation, self.record, memory) if self.record else ()
         healthy = self.observation.facts.health.healthy
         return [node for node in new if node in healthy and node.task not in memory.checked]
 

@@ -28,9 +28,9 @@ from quorumshift.domain.handover.locks import has_external_protection, has_our_l
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.rules import Gate
 from quorumshift.guard.decisions.gates import GateContext, closed_gates
+from quorumshift.guard.decisions.node_history import started_nodes
 from quorumshift.guard.decisions.outage import LASTING_SECONDS, known_broken, says_leaderless
 from quorumshift.guard.decisions.rules import RULES
-from quorumshift.guard.decisions.verdict import started_nodes
 from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import DeploymentRecord

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 from quorumshift.domain.cluster.health import alarms
 from quorumshift.domain.rules import Gate, Rule
-from quorumshift.guard.decisions.advice import nodes_in_the_way
 from quorumshift.guard.decisions.outage import LASTING_SECONDS
+from quorumshift.guard.decisions.problem_nodes import nodes_in_the_way
 from quorumshift.guard.decisions.rules import RISKS_OF_SKIPPING
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.observation import Observation

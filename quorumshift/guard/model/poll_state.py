@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
 from quorumshift.domain.cluster.replica_consistency import Comparison
-from quorumshift.domain.deployment.metadata import find_stop
 from quorumshift.domain.deployment.poll import (
     REPLACED,
     DeploymentAssessment,
@@ -21,6 +20,7 @@ from quorumshift.domain.deployment.progress import (
     DeploymentStatus,
     EndedBy,
 )
+from quorumshift.domain.deployment.stop_records import find_stop
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import DueNode, Phase, Rule

@@ -10,17 +10,19 @@ import pytest
 from quorumshift.domain.deployment.approval import HANDOVER, PAUSES, TRAFFIC
 from quorumshift.domain.deployment.metadata import (
     LONGEST_DESCRIPTION,
-    TAG,
-    Suspension,
     build_metadata,
-    build_preemption_record,
     describe,
     hash_execution_id,
     parse_metadata,
+)
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.scaling_suspension import (
+    TAG,
+    Suspension,
     read_suspensions,
     suspended,
 )
-from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.stop_records import build_preemption_record
 from tests.adapters.aws.api import model
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:12"

@@ -23,7 +23,6 @@ from quorumshift.domain.deployment.budgets import (
     MAX_FAILED_POLLS,
     no_failed_polls,
 )
-from quorumshift.domain.deployment.metadata import build_preemption_record
 from quorumshift.domain.deployment.poll import (
     DeploymentDecision,
     DeploymentObservation,
@@ -43,6 +42,7 @@ from quorumshift.domain.deployment.progress import (
     TaskFailure,
     Traffic,
 )
+from quorumshift.domain.deployment.stop_records import build_preemption_record
 from quorumshift.domain.execution_state import CaughtError, DeployState
 from quorumshift.domain.serialization import from_json, to_json
 from tests.domain.cluster_builder import cluster

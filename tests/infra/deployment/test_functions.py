@@ -13,7 +13,7 @@ from infra.permissions.actions import WITHOUT_RESOURCE
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
 from quorumshift.config.settings import Settings, evidence_group
-from quorumshift.domain.deployment.metadata import Suspension
+from quorumshift.domain.deployment.scaling_suspension import Suspension
 from quorumshift.function_specs import (
     COMPARE_METRICS,
     FUNCTIONS,

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.metadata import build_preemption_record
+from quorumshift.domain.deployment.stop_records import build_preemption_record
 from quorumshift.report.web.page import PageModel, as_html, without_advice_to_report
 from quorumshift.report.web.sharing import shared
 from tests.pages.playground import playground

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.adapters.aws.client import paginate
-from quorumshift.domain.deployment.metadata import (
+from quorumshift.domain.deployment.scaling_suspension import (
     SUSPENSIONS,
     TAG,
     Suspension,

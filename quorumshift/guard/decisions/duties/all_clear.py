@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from quorumshift.guard.decisions.advice import is_down, on_hold, what_to_do
+from quorumshift.guard.decisions.advice import what_to_do
+from quorumshift.guard.decisions.availability import is_down
+from quorumshift.guard.decisions.current_deployment import find_held_record
 from quorumshift.guard.decisions.duties.backups import is_missing
 from quorumshift.guard.decisions.gaps import gaps_of, is_hold
 from quorumshift.guard.model import alerts
@@ -46,7 +48,7 @@ def _hold_has_ended(known: LoopContext) -> bool:
     observation = known.observation
     record = observation.record
     awaits_fix = record and record.has_nothing_to_undo and record.holds(observation.services)
-    return not (on_hold(observation) or awaits_fix)
+    return not (find_held_record(observation) or awaits_fix)
 
 
 _IS_OVER: dict[AlertKind, Callable[[LoopContext], bool]] = {

@@ -14,7 +14,7 @@ from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DUE, DuePlan, due_text
 from quorumshift.domain.messages import notice
 from quorumshift.domain.rules import ReplacementReason, Rule
-from quorumshift.guard.decisions.advice import find_hung_nodes, outage_of
+from quorumshift.guard.decisions.availability import find_static_outage
 from quorumshift.guard.decisions.change import transitions
 from quorumshift.guard.decisions.drains import done_step
 from quorumshift.guard.decisions.duties.reports import unlock_messages
@@ -22,6 +22,7 @@ from quorumshift.guard.decisions.duties.steps import step_action
 from quorumshift.guard.decisions.identity import identity_of, why_another
 from quorumshift.guard.decisions.labels import labels_of, names_of
 from quorumshift.guard.decisions.outage import has_no_ready_node
+from quorumshift.guard.decisions.problem_nodes import find_hung_nodes
 from quorumshift.guard.decisions.requests import RESTART, SKIP_BAKE
 from quorumshift.guard.model.actions import (
     Action,
@@ -221,7 +222,9 @@ def needs_repair(known: LoopContext) -> bool:
         return False
     observation = known.observation
     wants_tasks = any(service.desired for service in observation.tasks)
-    is_down = bool(outage_of(observation, known.limits)) or has_no_ready_node(observation.facts)
+    is_down = bool(find_static_outage(observation, known.limits)) or has_no_ready_node(
+        observation.facts
+    )
     return known.decision.move.pending or may_leave_dead_voters(known) or (wants_tasks and is_down)
 
 

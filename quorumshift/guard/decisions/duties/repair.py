@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from quorumshift.domain.errors import Transient
 from quorumshift.guard.decisions import pacing
-from quorumshift.guard.decisions.advice import outage_of
+from quorumshift.guard.decisions.availability import find_static_outage
 from quorumshift.guard.decisions.decision import decide
 from quorumshift.guard.decisions.duties.reconciler import (
     REPAIR,
@@ -62,7 +62,7 @@ def decide_or_end(known: LoopContext) -> DutyResult:
     if needs_repair(known) and not observation.state.has_open_deployment:
         return DutyResult(replace(known, poll=known.decision.poll))
     actions: list[Action] = []
-    if known.poll.memory.down_since and not outage_of(observation, known.limits):
+    if known.poll.memory.down_since and not find_static_outage(observation, known.limits):
         actions += outage_messages(known)
     if not known.is_scaled_to_zero and (storing := store_members(known)):
         actions += storing.actions
@@ -85,7 +85,11 @@ def report_lasting_outage(known: LoopContext) -> DutyResult:
     observation = known.observation
     memory = known.poll.memory
     actions = lost_quorum_messages(known) if _is_stuck(known) else []
-    since = (memory.down_since or observation.at) if outage_of(observation, known.limits) else None
+    since = (
+        (memory.down_since or observation.at)
+        if find_static_outage(observation, known.limits)
+        else None
+    )
     if since and observation.at - since >= OUTAGE_SECONDS and not is_coming_back(known):
         actions += outage_messages(known)
     return DutyResult(

@@ -30,14 +30,11 @@ from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import reminders
 from quorumshift.guard.decisions.absences import crashing
-from quorumshift.guard.decisions.advice import (
-    next_step,
-    outage_of,
-    unreachable_despite_quorum,
-    what_to_do,
-)
+from quorumshift.guard.decisions.advice import next_step, what_to_do
+from quorumshift.guard.decisions.availability import find_static_outage
 from quorumshift.guard.decisions.gaps import gaps_of, gaps_of_hold
 from quorumshift.guard.decisions.outage import lacks_quorum
+from quorumshift.guard.decisions.problem_nodes import unreachable_despite_quorum
 from quorumshift.guard.decisions.unblocking import RESTART_SECONDS, stays_unready
 from quorumshift.guard.model.actions import Action, Append, Rewrite
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl
@@ -92,7 +89,7 @@ def outage_messages(known: LoopContext) -> list[Action]:
     """Return what reports an outage of static nodes, or forgets one that is over."""
     observation = known.observation
     told = known.reported_outages
-    if not (outage := outage_of(observation, known.limits)):
+    if not (outage := find_static_outage(observation, known.limits)):
         return [Rewrite(Journal.OUTAGES, ())] if told else []
     cause = " ".join(sorted((*outage.mute, *outage.gone)))
     if not reminders.due(told, [cause], known.now):
@@ -144,7 +141,9 @@ def confirm_troubles(known: LoopContext) -> DutyResult:
     if not (observation.services or known.identity):
         raise MissingResource("the service does not exist yet")
     known = known.with_notes(replace(known.notes, first_observation=observation))
-    if not (any(gaps_of(observation, known.limits)) or outage_of(observation, known.limits)):
+    if not (
+        any(gaps_of(observation, known.limits)) or find_static_outage(observation, known.limits)
+    ):
         return DutyResult(known)
     seconds = min(known.policy.stabilisation_seconds, _LONGEST_CONFIRMATION)
     return DutyResult(
@@ -179,9 +178,11 @@ def _messages_about_quorum(
     if known.limits.managed:
         is_lost = any(gap.code == QUORUM_LOST for gap in gaps)
         return lost_quorum_messages(known) if is_lost else [], {QUORUM_LOST}
-    if not outage_of(known.observation, known.limits):
+    if not find_static_outage(known.observation, known.limits):
         return outage_messages(known), set()
-    return (outage_messages(known), both) if outage_of(first, known.limits) else ([], set())
+    return (
+        (outage_messages(known), both) if find_static_outage(first, known.limits) else ([], set())
+    )
 
 
 def _gap_messages(known: LoopContext, gaps: Mapping[str, ProtectionGap]) -> list[Action]:
@@ -202,7 +203,7 @@ def report_health(known: LoopContext) -> DutyResult | None:
     observation = known.observation
     cluster = observation.facts.observation
     can_report = observation.facts.known or unreachable_despite_quorum(observation, known.limits)
-    if not can_report or cluster.unsupported or outage_of(observation, known.limits):
+    if not can_report or cluster.unsupported or find_static_outage(observation, known.limits):
         return None  # another message says that
     last = known.reported_health or Reported()
     healthy = tuple(sorted(observation.healthy_tasks))

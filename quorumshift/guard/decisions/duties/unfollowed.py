@@ -17,12 +17,9 @@ from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import pacing
 from quorumshift.guard.decisions.change import transitions
+from quorumshift.guard.decisions.node_history import why_locks_run_out
 from quorumshift.guard.decisions.requests import FOLLOW, is_followed_by
-from quorumshift.guard.decisions.verdict import (
-    needs_new_tasks,
-    why_held_version_fails,
-    why_locks_run_out,
-)
+from quorumshift.guard.decisions.verdict import needs_new_tasks, why_held_version_fails
 from quorumshift.guard.model.actions import Machine, StartExecution
 from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.events import Event, Expiring, FailureDetected, Orphaned

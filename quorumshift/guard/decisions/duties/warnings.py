@@ -12,12 +12,11 @@ from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import nodes_are
 from quorumshift.guard.decisions import reminders
-from quorumshift.guard.decisions.advice import (
-    WITHOUT_SNAPSHOT,
+from quorumshift.guard.decisions.advice import WITHOUT_SNAPSHOT, next_step
+from quorumshift.guard.decisions.availability import (
+    find_static_outage,
     is_start_overdue,
     may_end_soon,
-    next_step,
-    outage_of,
 )
 from quorumshift.guard.decisions.outage import OUTAGE_SECONDS
 from quorumshift.guard.decisions.rules import place_of
@@ -133,7 +132,7 @@ def warn_of_outage(known: LoopContext) -> DutyResult | None:
     releases = (step.at for step in poll.steps if step.kind is StepKind.RELEASE)
     if observation.at - max((poll.memory.down_since, *releases)) < OUTAGE_SECONDS:
         return None
-    outage = outage_of(observation, known.limits)
+    outage = find_static_outage(observation, known.limits)
     awaits_new_tasks = not poll.memory.left and (not outage or may_end_soon(observation))
     if awaits_new_tasks or not (advice := next_step(observation, known.limits)):
         return None

@@ -13,7 +13,12 @@ import pytest
 from greenlet import getcurrent, greenlet
 
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
-from quorumshift.domain.deployment.metadata import SUSPENSIONS, TAG, Suspension, read_suspensions
+from quorumshift.domain.deployment.scaling_suspension import (
+    SUSPENSIONS,
+    TAG,
+    Suspension,
+    read_suspensions,
+)
 from quorumshift.domain.errors import ChangeRefused
 from tests.adapters.aws.ecs.one_target import OneTarget
 

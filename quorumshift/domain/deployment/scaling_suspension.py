@@ -1,0 +1,62 @@
+"""Records in a tag which parts of auto scaling were already suspended before a deployment."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from quorumshift.domain.serialization import read_fields
+
+TAG = "quorumshift:suspended:"
+"""The prefix of a suspension's tag key. The deployment's id follows."""
+SUSPENSIONS = (
+    "DynamicScalingInSuspended",
+    "DynamicScalingOutSuspended",
+    "ScheduledScalingSuspended",
+)
+"""The three parts of ``SuspendedState`` in Application Auto Scaling."""
+_LETTERS = dict(zip("ios", SUSPENSIONS, strict=True))
+_BEFORE = "before:"
+
+
+@dataclass(frozen=True, slots=True)
+class Suspension:
+    """Records which parts of auto scaling were suspended (``before``) when ``deployment`` suspended
+    all of them.
+
+    A tag on the scalable target holds the record, so that anyone who finds scaling suspended can
+    restore it. Each deployment has its own tag: AWS removes a tag whatever its value, and a removal
+    may arrive after the next deployment has started.
+    """
+
+    deployment: str
+    before: frozenset[str] = frozenset()
+
+    def key(self) -> str:
+        """The key of the tag: ``quorumshift:suspended:d-ABC123``."""
+        return TAG + self.deployment
+
+    def text(self) -> str:
+        """The value of the tag: ``before:is``, with a letter each for in, out and scheduled."""
+        return _BEFORE + "".join(letter for letter, name in _LETTERS.items() if name in self.before)
+
+    def after(self, now: frozenset[str]) -> frozenset[str]:
+        """Return what stays suspended after the deployment: what was suspended before it, unless
+        somebody has resumed that since. ``now``: what is suspended now."""
+        return self.before & now
+
+
+def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
+    """Parse the records among a target's tags, by deployment. Malformed ones are skipped."""
+    found = {}
+    for key, text in tags.items():
+        deployment, fields = key.removeprefix(TAG), read_fields(text, before="[ios]*")
+        if key.startswith(TAG) and fields:
+            before = frozenset(_LETTERS[letter] for letter in fields["before"])
+            found[deployment] = Suspension(deployment, before)
+    return found
+
+
+def suspended(state: Mapping[str, object]) -> frozenset[str]:
+    """The parts of a ``SuspendedState`` that are suspended. A part that is missing is not."""
+    return frozenset(name for name in SUSPENSIONS if state.get(name))

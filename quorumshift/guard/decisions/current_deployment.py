@@ -1,0 +1,41 @@
+"""Finds the open or held deployment in an observation, and the tasks that it affects."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.guard.model.observation import Observation
+from quorumshift.guard.model.record import DeploymentRecord
+from quorumshift.guard.model.services import ServiceTasks
+
+
+def find_held_record(observation: Observation) -> DeploymentRecord | None:
+    """Return the held deployment, unless its version has become the good one meanwhile."""
+    record = observation.record
+    services = observation.services
+    unproven = record and record.holds(services) and observation.state.changed(services)
+    return record if unproven else observation.held
+
+
+def find_open_or_held_record(observation: Observation) -> DeploymentRecord | None:
+    return (
+        observation.record
+        if observation.record and observation.record.is_open
+        else find_held_record(observation)
+    )
+
+
+def list_services_under_evaluation(observation: Observation) -> Collection[str]:
+    """Return the services whose new version the guard is judging."""
+    record = observation.record
+    return record.judged_targets(observation.services) if record else ()
+
+
+def classify_tasks(observation: Observation) -> tuple[ServiceTasks, ...]:
+    """Return each service's tasks, with what the record knows of their versions. A deployment that
+    is held only for its deadline or a freeze is not known as bad."""
+    record = find_open_or_held_record(observation)
+    if record and (record.is_open or record.ended_by is not EndedBy.NOTHING):
+        return record.mark_tasks(observation.tasks, observation.services)
+    return observation.tasks
