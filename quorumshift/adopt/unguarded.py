@@ -10,6 +10,7 @@ from typing import Any
 from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.adapters.aws.guards import WORKERS, InstalledGuard
 from quorumshift.adopt.recognition import container_of, recognise
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.overview import Unguarded
 
 Json = Mapping[str, Any]
@@ -21,7 +22,9 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
 
     def named(cluster: str) -> list[tuple[str, list[str]]]:
         arns = paginate(ecs.list_services, "serviceArns", cluster=cluster, maxResults=100)
-        free = [n for n in map(_name, arns) if not any(one.covers(cluster, [n]) for one in guards)]
+        free = [
+            n for n in map(arn_suffix, arns) if not any(one.covers(cluster, [n]) for one in guards)
+        ]
         return [(cluster, some) for some in chunks(free, 10)]
 
     def described(which: tuple[str, list[str]]) -> list[tuple[str, Json]]:
@@ -32,7 +35,7 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
         return _server(ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])
 
     with ThreadPoolExecutor(WORKERS) as pool:
-        clusters = map(_name, paginate(ecs.list_clusters, "clusterArns"))
+        clusters = map(arn_suffix, paginate(ecs.list_clusters, "clusterArns"))
         batches = [one for its in pool.map(named, clusters) for one in its]
         services = [one for its in pool.map(described, batches) for one in its]
         revisions = sorted({one["taskDefinition"] for _, one in services})
@@ -48,10 +51,6 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
         if kind and sum(its.values()) >= _FEWEST_NODES
     )
     return sorted(found, key=lambda one: (one.cluster, one.services))
-
-
-def _name(arn: str) -> str:
-    return arn.rpartition("/")[2]
 
 
 def _may_be_nodes(service: Json) -> bool:

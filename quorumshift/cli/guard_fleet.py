@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, cast
 
 from quorumshift.adapters.aws.table import NoTable, TableDenied
 from quorumshift.cli.service import Cluster, Service
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import services_of_absent, stable_names
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Policy
@@ -23,7 +24,6 @@ from quorumshift.guard.model.services import ServiceTasks
 from quorumshift.guard.service_requirements import limits_of
 from quorumshift.ports.deployments import NodeByNode
 from quorumshift.report.duration import Estimate, estimate
-from quorumshift.report.execution_data import arn_suffix
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.guard_plan import outdating, preview_nodes
 from quorumshift.report.nodes import NodeRow

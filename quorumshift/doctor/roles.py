@@ -25,6 +25,7 @@ from quorumshift.doctor.deployment import DeploymentSetup, read_functions, read_
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, Identity, look_up, query_each, read_identity
 from quorumshift.doctor.service import Definition, read_definition
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.request.images import private_registry, repository_of
 
 _TASKS = "ecs-tasks.amazonaws.com"
@@ -111,7 +112,7 @@ def get_role(aws: Aws, arn: str) -> QueryResult[Role]:
     """Read the role with this ARN."""
 
     def read() -> Role:
-        found = aws("iam").get_role(RoleName=arn.rpartition("/")[2])["Role"]
+        found = aws("iam").get_role(RoleName=arn_suffix(arn))["Role"]
         return Role(str(found["RoleName"]), str(found["Arn"]), _trusts(found))
 
     return look_up(read, *_NONE)

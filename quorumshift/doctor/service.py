@@ -25,6 +25,7 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.images import lacking
 from quorumshift.domain.text import counted
@@ -157,7 +158,7 @@ class Definition:
     @property
     def short(self) -> str:
         """The task definition's short name, ``family:revision``."""
-        return self.arn.rpartition("/")[2]
+        return arn_suffix(self.arn)
 
     def deployed(self, expected: Expected) -> Container | None:
         """Find the container whose image is deployed."""

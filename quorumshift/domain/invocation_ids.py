@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from quorumshift.domain.arns import arn_suffix
+
 _PATHS = {
     "execution": (
         "execution.name",  # a state of `deploy`
@@ -21,7 +23,7 @@ _PATHS = {
 def invocation_ids(event: object) -> dict[str, str]:
     """Return the IDs that the event contains. Any event is accepted, even a malformed one."""
     return {
-        name: value.rpartition("/")[2]
+        name: arn_suffix(value)
         for name, paths in _PATHS.items()
         for path in reversed(paths)  # so that the first match wins
         if (value := _text_at(event, path))

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import quorum
-from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError, Transient
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.model import unlocking
@@ -175,22 +175,22 @@ def _covered_tasks(unlock: Unlock, services: Services) -> list[tuple[ServiceStat
 
 def _short_id(task: RanTask, service: ServiceState) -> str:
     """Return the start of a task's id, or all of it if that is ambiguous."""
-    start = task_id(task.arn)[:ID_LENGTH]
-    alike = sum(task_id(task.arn).startswith(start) for task in service.tasks)
-    return start if alike == 1 else task_id(task.arn)
+    start = arn_suffix(task.arn)[:ID_LENGTH]
+    alike = sum(arn_suffix(task.arn).startswith(start) for task in service.tasks)
+    return start if alike == 1 else arn_suffix(task.arn)
 
 
 def _tasks_named(name: str, services: Services) -> dict[str, tuple[str, ...]]:
     """Return the entry of ``Unlock.tasks`` for a node's name. Raises ``InvalidRequest``. A node
     that has a service of its own is that service, whichever task it runs."""
     per_node = len(services) > 1
-    start = name.rpartition("/")[2]
+    start = arn_suffix(name)
     node_services = [service.name for service in services] if per_node else []
     if name in node_services:
         return {name: ()}
     for service in services:
         for task in _running_tasks(service):
-            has_id = len(start) >= _SHORTEST_ID and task_id(task.arn).startswith(start)
+            has_id = len(start) >= _SHORTEST_ID and arn_suffix(task.arn).startswith(start)
             if has_id or name == task.address:
                 whole = per_node and len(_running_tasks(service)) == 1
                 return {service.name: () if whole else (_short_id(task, service),)}

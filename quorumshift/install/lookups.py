@@ -10,6 +10,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.config import Configuration
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.install import kms_key
 
@@ -49,7 +50,7 @@ def of_services(ecs: Any, configuration: Configuration) -> LookedUp:
     streams = set()
     for revision in _revisions(ecs, configuration):
         definition = ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
-        families.add(revision.rpartition("/")[2].partition(":")[0])
+        families.add(arn_suffix(revision).partition(":")[0])
         for container in definition["containerDefinitions"]:
             options = container.get("logConfiguration", {}).get("options", {})
             if prefix := options.get("awslogs-stream-prefix"):

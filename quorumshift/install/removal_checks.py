@@ -9,6 +9,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.client import paginate
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.install.changes import Obstacle
 from quorumshift.install.creation import ignore_missing
 from quorumshift.install.service_stacks import DELETION_PROTECTION, LOAD_BALANCER, ServiceStacks
@@ -64,7 +65,7 @@ def _check_traffic_role(
         return
     service = installed.describe_ecs_service(ecs) or {}
     for balancer in service.get("loadBalancers", ()):
-        role = balancer.get("advancedConfiguration", {}).get("roleArn", "").rpartition("/")[2]
+        role = arn_suffix(balancer.get("advancedConfiguration", {}).get("roleArn", ""))
         if role in role_names:
             yield Obstacle(
                 f"The service still needs the IAM role {role}, which these stacks would delete. "

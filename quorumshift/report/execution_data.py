@@ -172,11 +172,6 @@ def texts(document: Document, key: str) -> list[str]:
     return [str(one) for one in found] if isinstance(found, list) else []
 
 
-def arn_suffix(arn: object) -> str:
-    """The part of an ARN after its last slash."""
-    return str(arn or "").rpartition("/")[2]
-
-
 def is_declared(found: Document) -> bool:
     """Whether a verdict's evidence, or an observation, knows only which nodes are ready."""
     return found.get("membership") == MemberListSource.DECLARED

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import pass_or_fail
@@ -14,7 +15,6 @@ from quorumshift.report.execution_data import (
     Document,
     alarm_remark,
     alarms,
-    arn_suffix,
     build_line,
     checks,
     cluster_line,
@@ -128,7 +128,7 @@ def _prepared(document: Document) -> Iterator[Finding]:
         yield Finding("check", f"pre-deploy {name}", text, {"name": name, "passed": True})
     step = get_mapping(document, "commandStep")
     if step.get("task"):
-        task = step["task"].rpartition("/")[2]
+        task = arn_suffix(step["task"])
         text = f"pre-deploy step {step['name']}: started task {task} (timeout: {step['seconds']} s)"
         yield Finding("deployment", f"task of {step['name']}", text, dict(step))
     deployment = get_mapping(document, "deployment")

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.deployment.approval import ApprovalPoint
@@ -20,7 +21,6 @@ from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.guard.views.version_names import version_names
 from quorumshift.report.execution_data import (
     Document,
-    arn_suffix,
     last_poll,
     phase,
     rollout,

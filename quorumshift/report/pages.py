@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.deployment.approval import (
@@ -29,13 +30,7 @@ from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.domain.text import one_line
 from quorumshift.report.backups import SnapshotStatus, status_text
-from quorumshift.report.execution_data import (
-    arn_suffix,
-    cluster_line,
-    phase_text,
-    ruled,
-    stop_request,
-)
+from quorumshift.report.execution_data import cluster_line, phase_text, ruled, stop_request
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.record import clock, head, what
 from quorumshift.report.status_summary import answer_rows

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
@@ -21,14 +22,7 @@ from quorumshift.domain.messages.rollback import shows_digest_of, without_repeat
 from quorumshift.domain.request.request import AUTOMATIC_OVERRIDES, FOLLOWS
 from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.domain.text import one_line, pass_or_fail
-from quorumshift.report.execution_data import (
-    Document,
-    arn_suffix,
-    checks,
-    phase_text,
-    ruled,
-    stop_request,
-)
+from quorumshift.report.execution_data import Document, checks, phase_text, ruled, stop_request
 from quorumshift.report.timeline import TimelineEntry
 from quorumshift.report.views import view_of
 from quorumshift.report.wrapping import fold_with_log, wrap_with_prefix

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.approval import HOOK_MINUTES, ApprovalPoint
 from quorumshift.domain.execution_state import DeployState
@@ -12,15 +13,7 @@ from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.messages.rollback import VersionNames, revisions_of
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.report.execution_data import (
-    Document,
-    approval,
-    arn_suffix,
-    nodes,
-    sentence,
-    stages,
-    traffic,
-)
+from quorumshift.report.execution_data import Document, approval, nodes, sentence, stages, traffic
 from quorumshift.report.nodes import Nodes
 from quorumshift.states import STATES
 

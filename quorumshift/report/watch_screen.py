@@ -14,6 +14,7 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import counted, one_line, pass_or_fail
@@ -21,7 +22,6 @@ from quorumshift.report.execution_data import (
     Document,
     alarm_remark,
     alarms,
-    arn_suffix,
     build_line,
     checks,
     failures,

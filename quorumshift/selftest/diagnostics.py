@@ -15,6 +15,7 @@ from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.config.settings import evidence_group
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.serialization import from_json
 from quorumshift.guard.aws.action_log import STREAM
@@ -95,7 +96,7 @@ class Diagnostics:
     def _stopped_tasks(self) -> Iterator[Line]:
         for task in describe_tasks(self._account.client("ecs"), self._names.root, set()):
             if at := task.get("stoppingAt") or task.get("stoppedAt"):
-                revision = task["taskDefinitionArn"].rpartition("/")[2]
+                revision = arn_suffix(task["taskDefinitionArn"])
                 reasons = (container.get("reason") for container in task.get("containers", ()))
                 text = _joined(revision, task.get("stopCode"), task.get("stoppedReason"), *reasons)
                 yield at.timestamp(), text

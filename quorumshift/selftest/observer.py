@@ -7,6 +7,7 @@ from email.utils import parsedate_to_datetime
 from typing import Any
 
 from quorumshift.adapters.aws.client import chunks, paginate
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.causes import NO_CAPACITY
@@ -134,7 +135,7 @@ class Observer:
         return Task(
             arn=described["taskArn"],
             # Each service has a family of the same name.
-            service=described["taskDefinitionArn"].rpartition("/")[2].partition(":")[0],
+            service=arn_suffix(described["taskDefinitionArn"]).partition(":")[0],
             version=self._version(described["taskDefinitionArn"]),
             started=earliest("startedAt"),
             stopping=earliest("stoppingAt", "executionStoppedAt", "stoppedAt"),

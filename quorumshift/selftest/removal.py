@@ -13,6 +13,7 @@ from quorumshift import registry
 from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.client import chunks, paginate
 from quorumshift.config import Environment
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.stacks import Stacks
 from quorumshift.ports.system import Clock
@@ -58,7 +59,7 @@ class Resource(NamedTuple):
 
 def find_runs(ecs: Any) -> list[RunNames]:
     """List the self-tests of a region: the clusters that have both our name and our tag."""
-    names = (arn.rpartition("/")[2] for arn in paginate(ecs.list_clusters, "clusterArns"))
+    names = (arn_suffix(arn) for arn in paginate(ecs.list_clusters, "clusterArns"))
     return [
         RunNames.tagged(cluster["clusterName"], tag["value"])
         for some in chunks(sorted(filter(PATTERN.fullmatch, names)), _MOST_DESCRIBED)

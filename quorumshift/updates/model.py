@@ -6,6 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
+from quorumshift.domain.arns import arn_suffix
+
 if TYPE_CHECKING:
     from quorumshift.config import Configuration
 
@@ -58,7 +60,7 @@ class Revision:
     @property
     def name(self) -> str:
         """``family:revision``."""
-        return self.arn.rpartition("/")[2]
+        return arn_suffix(self.arn)
 
 
 class RunningService(Protocol):

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import cast
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.health import Decision, health_of, termination_guard
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
@@ -327,7 +328,7 @@ class Handover:
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self._locks.apply(step)
         elif step.kind is StepKind.END:
-            self._stop_task(str(step.task).rpartition("/")[2], _STOP_REASON)
+            self._stop_task(arn_suffix(str(step.task)), _STOP_REASON)
         elif step.kind is StepKind.ADMIT:
             self._raft.admit(step.address, via)
         elif step.kind is StepKind.DONE:

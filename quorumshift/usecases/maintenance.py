@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from typing import Any
 
-from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.notices import (
@@ -101,7 +101,7 @@ class Maintainer:
             affected = (
                 placement
                 for placement in self.tasks.placements()
-                if task_id(placement.task) in notice.tasks
+                if arn_suffix(placement.task) in notice.tasks
             )
             notice = replace(
                 notice, itemised=tuple(sorted({placement.service for placement in affected}))

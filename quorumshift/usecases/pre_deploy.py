@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.config.checks import PRE_DEPLOY, OwnCheck
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.ownership import LAMBDA_LIMIT_SECONDS, require_no_deployment
 from quorumshift.domain.deployment.poll import ALARM_OVERRIDE
 from quorumshift.domain.errors import (
@@ -57,8 +58,8 @@ class PreDeploySteps:
             "service": self.service,
             "stage": PRE_DEPLOY,
             "execution": state.execution.name,
-            "taskDefinition": state.revision.new.rpartition("/")[2],
-            "previousTaskDefinition": state.revision.old.rpartition("/")[2],
+            "taskDefinition": arn_suffix(state.revision.new),
+            "previousTaskDefinition": arn_suffix(state.revision.old),
             "image": state.revision.image,
         }
         longest = sum(step.seconds for step in steps) + LAMBDA_LIMIT_SECONDS

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.containers import (
@@ -20,7 +21,7 @@ from quorumshift.domain.request.containers import (
 )
 from quorumshift.domain.request.images import digest_of, with_digest, with_tag
 from quorumshift.domain.request.preview import changes
-from quorumshift.domain.request.provenance import revision_number, shorten_arn
+from quorumshift.domain.request.provenance import revision_number
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, SCHEDULE, Request
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
@@ -118,7 +119,7 @@ class Revisions:
         if not definitions.is_active(base):
             choice = replace(choice, needs_copy=True)
             warnings.append(
-                f"{shorten_arn(base)} was deregistered, so this deployment uses a copy of it"
+                f"{arn_suffix(base)} was deregistered, so this deployment uses a copy of it"
             )
         contents = self.render(choice, choice.image)
         if image:
@@ -144,11 +145,11 @@ class Revisions:
         if pending and choice.image != PENDING_IMAGE:
             raise InvalidRequest(
                 f"taskDefinition: the sidecar {pending[0]} has no image in "
-                f"{shorten_arn(choice.base)}; set its image in the task definition file"
+                f"{arn_suffix(choice.base)}; set its image in the task definition file"
             )
         if pending and not request.has_image:
             raise InvalidRequest(
-                f"taskDefinition: {shorten_arn(choice.base)} was registered from a file without "
+                f"taskDefinition: {arn_suffix(choice.base)} was registered from a file without "
                 "an image; add --image or --source (image or source in a request)"
             )
         names = find_containers(contents, choice.image)
@@ -176,7 +177,7 @@ class Revisions:
             if revision.number in stack.served:
                 break  # it was rolled back, and it may be a copy of the revisions before it
             return [
-                f"this deployment does not include the newer revision {shorten_arn(revision.arn)}, "
+                f"this deployment does not include the newer revision {arn_suffix(revision.arn)}, "
                 f"which changes {summarize_settings(settings)}. Before you deploy that task "
                 "definition, check in `quorumshift history` that it hasn't already failed"
             ]
@@ -227,7 +228,7 @@ class Revisions:
 
         if ran_image(revision_number(choice.live), choice.serving_digest):
             return choice
-        family = shorten_arn(choice.live).rpartition(":")[0]
+        family = arn_suffix(choice.live).rpartition(":")[0]
         irreversible = None
         for deployment in history:
             if deployment.irreversible:
@@ -324,7 +325,7 @@ class Revisions:
         if not can_compare or self.images.runs(choice.image, served_digest):
             return choice
         warning = (
-            f"{choice.image} now points to a different image: {shorten_arn(choice.base)} ran "
+            f"{choice.image} now points to a different image: {arn_suffix(choice.base)} ran "
             f"{served_digest}, but this deployment uses "
             f"{digest_of(self.images.resolve(with_tag(choice.image)))}"
         )
@@ -346,11 +347,11 @@ class Revisions:
             image = self.images.resolve(with_digest(choice.image, served_digest))
         except InvalidRequest as error:
             raise InvalidRequest(
-                f"{choice.image} no longer points to the image that {shorten_arn(choice.base)} "
+                f"{choice.image} no longer points to the image that {arn_suffix(choice.base)} "
                 f"ran, and the original image cannot be deployed: {error}"
             ) from error
         warning = (
-            f"{choice.image} no longer points to the image that {shorten_arn(choice.base)} ran, "
+            f"{choice.image} no longer points to the image that {arn_suffix(choice.base)} ran, "
             "so this deployment uses a copy of the revision pinned to the original digest"
         )
         return replace(choice, image=image, needs_copy=True, as_served=True, warnings=(warning,))
@@ -372,7 +373,7 @@ class Revisions:
         self.images.check(choice.image)
         if choice.base == choice.live:
             return choice
-        unknown = f"no image digest was recorded for {shorten_arn(choice.base)}"
+        unknown = f"no image digest was recorded for {arn_suffix(choice.base)}"
         serving_digest = choice.serving_digest or digest_of(self.definitions.image(choice.live))
         if not serving_digest or not self.images.runs(choice.image, serving_digest):
             warning = (

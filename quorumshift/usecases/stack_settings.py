@@ -15,14 +15,10 @@ from functools import cached_property
 from itertools import islice
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.request.images import digest_of, with_digest
 from quorumshift.domain.request.preview import changes
-from quorumshift.domain.request.provenance import (
-    PIN_LABEL,
-    TaggedRevision,
-    revision_number,
-    shorten_arn,
-)
+from quorumshift.domain.request.provenance import PIN_LABEL, TaggedRevision, revision_number
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import TaskDefinitions
 
@@ -111,11 +107,11 @@ class StackSettings:
         settings = list_changed_settings(self.definitions, self.live, latest.arn)
         return (
             "the task settings in quorumshift.toml don't apply, because the serving revision "
-            f"{shorten_arn(self.live)} matches none of the stack's revisions. Make the change in "
+            f"{arn_suffix(self.live)} matches none of the stack's revisions. Make the change in "
             "your own task definition, such as task-definition.json, and deploy that. To switch "
             f"back to the stack's settings, which changes {summarize_settings(settings)}, stop "
             "deploying your own task definition and run `quorumshift deploy --task-definition "
-            f"{shorten_arn(latest.arn)} --image {self.serving_image}`"
+            f"{arn_suffix(latest.arn)} --image {self.serving_image}`"
         )
 
     def _changed_tag_since(self, number: int, revision: TaggedRevision) -> bool:

@@ -13,7 +13,7 @@ from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.config import load
 from quorumshift.config.settings import evidence_group
-from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.releases import VERSION
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
 from tests.pages.blocks import is_excerpt, shown
@@ -161,8 +161,8 @@ def the_operator_overrules(stage: Stage) -> None:
     node = nodes(stage)[0]
     done = stage.json(0, "unlock", node["stableName"], "--for", "2h", "--yes", *why, *where)
     assert done["released"] == [node["task"]]
-    free = [task_id(task) for task, is_locked in protected(stage).items() if not is_locked]
-    assert free == [task_id(node["task"])]
+    free = [arn_suffix(task) for task, is_locked in protected(stage).items() if not is_locked]
+    assert free == [arn_suffix(node["task"])]
     first = " ".join(stage.run(0, "status")[0].partition("\nquorum")[0].split())
     assert re.fullmatch(r"unlocked ada unlocked \S+ until .* UTC: it hangs \(again\)\.", first)
     stage.run(0, "resume")

@@ -67,8 +67,9 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.cli.service import Cluster
+    from quorumshift.domain.arns import arn_suffix
     from quorumshift.domain.cluster.observation import Replacement
-    from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of, task_id
+    from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of
 
     if node := _hung(service, options):
         return _restart(service, node, options)
@@ -90,7 +91,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         tell(_preview(look.cluster, node, cluster))
         if not options.yes and (why := _asked(look, node, cluster)):
             return report_exit(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
-        found = Replacement(task_id(node.task), look.cluster.desired, time.time())
+        found = Replacement(arn_suffix(node.task), look.cluster.desired, time.time())
         _begin(service, found)
         service.views.log_overruling(COMMAND, found.task, somebody(), "")
     elif look.busy and look.cluster.desired <= found.tasks:
@@ -131,9 +132,9 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
     """Stop the task of a node that hangs. No lock prevents that, and ECS starts another."""
     from quorumshift.adapters.aws.ecs.service import EcsServiceSize
     from quorumshift.cli.service import Cluster
-    from quorumshift.domain.cluster.replacement import task_id
+    from quorumshift.domain.arns import arn_suffix
 
-    task = task_id(node.task)
+    task = arn_suffix(node.task)
     tell(
         f"{options.node} has dropped out of the cluster. This command will stop its task {task} "
         "immediately, and ECS will start a replacement."
@@ -179,7 +180,7 @@ def _restart(service: Service, node: Node, options: argparse.Namespace) -> int:
 def _redeploy(service: Service, options: argparse.Namespace) -> int:
     """Replace a node that has a service of its own, by a deployment of that service."""
     from quorumshift.cli.guard_fleet import observe_fleet, predict
-    from quorumshift.domain.cluster.replacement import task_id
+    from quorumshift.domain.arns import arn_suffix
     from quorumshift.domain.messages.execution import ExecutionResult, ending
     from quorumshift.report.guard_plan import summary
 
@@ -210,7 +211,7 @@ def _redeploy(service: Service, options: argparse.Namespace) -> int:
         return report_exit(COMMAND, "cancelled; nothing was changed", ExitCode.REFUSED)
     name, request = default_name(datetime.now(UTC), who := somebody()), {"restart": its.name}
     execution, _ = service.executions.start(name, {**request, "initiator": who})
-    document = {"task": task_id(task), "tasks": its.desired, "ending": "running"}
+    document = {"task": arn_suffix(task), "tasks": its.desired, "ending": "running"}
     goes_on = f"will finish automatically. Follow it with `quorumshift watch {name}`"
     if not options.wait:
         put(options.output, document, lambda: f"The replacement has started and {goes_on}.")
@@ -244,12 +245,12 @@ def _task_of(options: argparse.Namespace, seen: ClusterObservation, tasks: Tasks
 
 def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Namespace) -> bool:
     """Whether the operator has named the node that is being replaced. Its task may have ended."""
+    from quorumshift.domain.arns import arn_suffix
     from quorumshift.domain.cluster.naming import is_named
-    from quorumshift.domain.cluster.replacement import task_id
 
     if options.node == found.task or is_named(found.task, options.node):
         return True
-    return task_id(_find(seen, options).task) == found.task
+    return arn_suffix(_find(seen, options).task) == found.task
 
 
 def _begin(service: Service, found: Replacement) -> None:
@@ -265,13 +266,13 @@ def _begin(service: Service, found: Replacement) -> None:
 
 def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
     """Find the node that the operator named. Raises ``InvalidRequest``."""
+    from quorumshift.domain.arns import arn_suffix
     from quorumshift.domain.cluster.naming import is_named
-    from quorumshift.domain.cluster.replacement import task_id
     from quorumshift.report.nodes import Nodes
 
     text = options.node
     for node in seen.nodes:
-        if text and text in (node.address, node.task, task_id(node.task)):
+        if text and text in (node.address, node.task, arn_suffix(node.task)):
             return node
     if len(named := [node for node in seen.nodes if is_named(node.task, text)]) == 1:
         return named[0]

@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Collection, Mapping
 
-from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.arns import arn_suffix
 
 SHORT_ID = 6
 """So many characters of a task's id name it."""
@@ -45,14 +45,14 @@ def services_of_absent(members: Collection[str], services: Collection[str]) -> d
 
 def short_ids(tasks: set[str]) -> dict[str, str]:
     """Return task (ARN) → the start of its id, or the whole id if another one starts alike."""
-    starts = Counter(task_id(one)[:SHORT_ID] for one in tasks)
-    ids = ((one, task_id(one)) for one in tasks)
+    starts = Counter(arn_suffix(one)[:SHORT_ID] for one in tasks)
+    ids = ((one, arn_suffix(one)) for one in tasks)
     return {task: one[:SHORT_ID] if starts[one[:SHORT_ID]] == 1 else one for task, one in ids}
 
 
 def is_named(task: str | None, text: str) -> bool:
     """Whether ``text`` is the task's id, or as much of it as :func:`stable_names` shows."""
-    return len(text) >= SHORT_ID and task_id(task).startswith(text)
+    return len(text) >= SHORT_ID and arn_suffix(task).startswith(text)
 
 
 def replace_addresses_with_names(text: str, names: Mapping[str, str]) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from enum import StrEnum
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.health import membership_problems
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -53,11 +54,6 @@ def read_record(text: str | None) -> Replacement | None:
     return Replacement(found["task"], int(found["tasks"]), float(found["since"])) if found else None
 
 
-def task_id(arn: str | None) -> str:
-    """The part of a task's ARN that names it."""
-    return (arn or "").rpartition("/")[2]
-
-
 def mark_leaving(tasks: Iterable[Task], found: Replacement | None) -> tuple[Task, ...]:
     """Return the tasks, with ``leaving`` set on the one that should give up its vote.
 
@@ -66,7 +62,7 @@ def mark_leaving(tasks: Iterable[Task], found: Replacement | None) -> tuple[Task
     known = tuple(tasks)
     if found is None:
         return known
-    others = [task for task in known if task_id(task.arn) != found.task]
+    others = [task for task in known if arn_suffix(task.arn) != found.task]
     ready = sum(task.ready and task.colour is Colour.BLUE for task in others)
     return tuple(
         replace(task, leaving=task not in others and ready >= found.tasks) for task in known
@@ -78,7 +74,7 @@ def leaving_node(seen: ClusterObservation) -> Node | None:
     found = seen.replacement
     if found is None:
         return None
-    return next((node for node in seen.nodes if task_id(node.task) == found.task), None)
+    return next((node for node in seen.nodes if arn_suffix(node.task) == found.task), None)
 
 
 def progress_of(

@@ -11,6 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
+
 
 @dataclass(frozen=True, slots=True)
 class ForwardedGroup:
@@ -85,7 +87,7 @@ def who_serves(led: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) ->
     counts: dict[str, int] = {}
     for one in used:
         for address in one.healthy:
-            name = revisions.get(address, "").rpartition("/")[2] or "a target outside this service"
+            name = arn_suffix(revisions.get(address, "")) or "a target outside this service"
             counts[name] = counts.get(name, 0) + 1
     if len(counts) == 1:
         ((name, count),) = counts.items()

@@ -20,9 +20,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.cluster.observation import quorum
-from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.maintenance.notices import Retirement, retirements_of
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
@@ -195,7 +195,7 @@ def _due_voters(
             yield DueVoter(
                 voters[one.task], one.task, one.service, ReplacementReason.DRAINING, None
             )
-        elif its := retirements_of(notices, task_id(one.task), one.service, one.created):
+        elif its := retirements_of(notices, arn_suffix(one.task), one.service, one.created):
             deadline = min(its, key=lambda notice: notice.deadline or 0).deadline
             yield DueVoter(
                 voters[one.task], one.task, one.service, ReplacementReason.RETIRING, deadline

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS as LONGEST_REPLACEMENT
 from quorumshift.domain.cluster.state import LostQuorum, log_end
@@ -389,11 +390,7 @@ def for_execution(state: DeployState, name: str, does: str) -> Command:
 def revision_names(state: DeployState) -> tuple[str, str]:
     """Return ``family:number`` of the old revision and of the new one."""
     old, new = state.revision.old, state.revision.new
-    return _name(old) or "the old revision", _name(new) or "the new revision"
-
-
-def _name(arn: str) -> str:
-    return arn.rpartition("/")[2]
+    return arn_suffix(old) or "the old revision", arn_suffix(new) or "the new revision"
 
 
 def _about(deployment: str = "", execution: str = "") -> DeployState:
@@ -409,8 +406,8 @@ def _facts(state: DeployState, without: Collection[str]) -> list[str]:
         "description": request and request.description,
         "started by": request and request.initiator,
         "replaces": state.preempted and f"{state.preempted}, which was preempted",
-        "from": _name(state.revision.old),
-        "to": _name(state.revision.new),
+        "from": arn_suffix(state.revision.old),
+        "to": arn_suffix(state.revision.new),
         "image": state.revision.image,
         "traffic": request and state.deployment.id and request.deployment_config,
         "override": "the old nodes need only a quorum" if state.allows_degraded else "",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import and_list
@@ -36,7 +37,7 @@ def revisions_of(state: DeployState) -> VersionNames:
     revision = state.revision
     if not (revision.old and revision.new) or len(state.deployment.services) > 1:
         return VersionNames()
-    old, new = (f"revision {arn.rpartition('/')[2]}" for arn in (revision.old, revision.new))
+    old, new = (f"revision {arn_suffix(arn)}" for arn in (revision.old, revision.new))
     new = "a redeployment" if new == old else new
     if revision.serves and revision.serves not in revision.image:
         old += f" ({short_image(revision.serves)})"

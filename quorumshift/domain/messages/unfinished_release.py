@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.request.request import CURRENT
@@ -28,7 +29,7 @@ def warn_of_unfinished_release(
         status = _describe_status(result, state)
         if not status or state.revision.old not in ("", serving):
             return []
-        old, new = (arn.rpartition("/")[2] for arn in (serving, target))
+        old, new = (arn_suffix(arn) for arn in (serving, target))
         advice = f"Continue only if {old} is bad too"
         if result is ExecutionResult.RUNNING and not state.deployment.id:
             advice = f"To cancel only that release, run `quorumshift stop {state.execution.name}`"

@@ -49,8 +49,3 @@ def revision_number(revision: str) -> int:
 def name_record_family(family: str) -> str:
     """Return the family of a service's stack records."""
     return f"stack-record-{family}"[:_MAX_FAMILY_LENGTH]
-
-
-def shorten_arn(arn: str) -> str:
-    """Return the ``family:revision`` part of a task definition's ARN."""
-    return arn.rpartition("/")[2]

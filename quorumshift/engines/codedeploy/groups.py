@@ -10,6 +10,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
 from quorumshift.adapters.aws.client import aws_error_code, paginate
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.progress import Alarm, TrafficStep, at_once, canary, linear
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.names import HOOKS
@@ -46,7 +47,7 @@ def find_deployment_group(codedeploy: Any, cluster: str, service: str) -> dict[s
 def list_services(group: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the deployment group's services as ``cluster/service``, converting ARNs to names."""
     return tuple(
-        "/".join(str(service[key]).rpartition("/")[2] for key in ("clusterName", "serviceName"))
+        "/".join(arn_suffix(str(service[key])) for key in ("clusterName", "serviceName"))
         for service in group.get("ecsServices") or ()
     )
 

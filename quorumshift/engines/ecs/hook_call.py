@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.strategy import TEST_SHIFT
 
 DESCRIPTION_KEY, STARTED_AT_KEY = "quorumshift", "at"
@@ -58,7 +59,7 @@ class HookCall:
         waited, since = hook_details.get(_WAITED_KEY), hook_details.get(_SINCE_KEY)
         green_percent = _get_green_weight(details, "productionTrafficWeights")
         return cls(
-            deployment=str(event.get("resourceArn") or "").rpartition("/")[2],
+            deployment=arn_suffix(str(event.get("resourceArn") or "")),
             stage=stage,
             is_rollback=_detect_rollback(stage, details),
             green_percent=float(green_percent) if isinstance(green_percent, int | float) else 0.0,

@@ -11,6 +11,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
 from quorumshift.domain.deployment.progress import REQUEST_DETAILS_KEY
@@ -154,7 +155,7 @@ def build_details_reader(evidence: Callable[[], Evidence]) -> LoggedDetails:
 
 def get_deployment_id(details: Mapping[str, Any]) -> str:
     """Return the ID at the end of a service deployment's ARN."""
-    return str(details["serviceDeploymentArn"]).rpartition("/")[2]
+    return arn_suffix(str(details["serviceDeploymentArn"]))
 
 
 class ServiceRevisions:
@@ -273,7 +274,7 @@ def _is_primary(task_set: Mapping[str, Any]) -> bool:
 def build_task_set_id(revision_arn: str) -> str:
     """Return the ``startedBy`` value of a service revision's tasks, which we use as its task set
     ID."""
-    return f"ecs-svc/{revision_arn.rpartition('/')[2]}"
+    return f"ecs-svc/{arn_suffix(revision_arn)}"
 
 
 def _build_task_set(

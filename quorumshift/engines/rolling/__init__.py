@@ -7,6 +7,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, cast
 
 from quorumshift.config.keys import ConfigExtension
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.engines.base import Context, Engine
 
 if TYPE_CHECKING:
@@ -104,7 +105,7 @@ class Rolling(Engine):
         def definitions(revision: str) -> EcsTaskDefinitions:
             from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 
-            family = revision.rpartition("/")[2].rpartition(":")[0]
+            family = arn_suffix(revision).rpartition(":")[0]
             return EcsTaskDefinitions(
                 context.client("ecs"),
                 family,

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from itertools import islice
 
-from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import escape_control_characters
@@ -147,11 +147,11 @@ def describe(action: Action, result: Result) -> tuple[str, bool, str]:
     value = result.value
     match action:
         case TakeStep(step):
-            return name, True, " ".join(map(task_id, step.tasks)) or step.address
+            return name, True, " ".join(map(arn_suffix, step.tasks)) or step.address
         case RenewLocks(tasks) | ReleaseLocks(tasks):
-            return name, True, " ".join(map(task_id, tasks))
+            return name, True, " ".join(map(arn_suffix, tasks))
         case Deploy():
-            return name, True, value.revision.rpartition("/")[2]
+            return name, True, arn_suffix(value.revision)
         case Abandon():
             return name, value, "" if value else "ECS did not roll back to the old tasks"
         case CheckNode():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import (
     replace_addresses_with_names,
     services_of_absent,
@@ -66,7 +67,7 @@ def _labels_of_tasks(observation: Observation) -> dict[str, Label]:
         task.arn: Label(
             name=service.name if service.name in own else ids[task.arn],
             task=ids[task.arn],
-            revision=task.version.revision.rpartition("/")[2],
+            revision=arn_suffix(task.version.revision),
             new=task.version.deployment in suspects,
         )
         for service in observation.services

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from itertools import combinations
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import short_ids
 from quorumshift.domain.cluster.observation import Node, quorum
-from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.guard.decisions.absences import crashing
 from quorumshift.guard.decisions.availability import (
@@ -154,7 +154,10 @@ def find_tasks_restored_by_rollback(observation: Observation) -> set[str | None]
         last = max((index for index, arn in enumerate(arns) if arn in outdated), default=0)
         unlock = observation.state.unlock
         ids = unlock.tasks.get(service.name, ()) if unlock else ()
-        tasks |= {*arns[:last], *(arn for arn in arns if task_id(arn).startswith(ids))} - outdated
+        tasks |= {
+            *arns[:last],
+            *(arn for arn in arns if arn_suffix(arn).startswith(ids)),
+        } - outdated
     return tasks
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import short_ids
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import MissingResource
@@ -36,7 +37,7 @@ class EcsDeploymentRef(KeepsUnknownKeys):
     @property
     def name(self) -> str:
         """Its id while no execution follows it."""
-        return UNFOLLOWED + self.id.rpartition("/")[2]
+        return UNFOLLOWED + arn_suffix(self.id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -378,7 +379,7 @@ def running_text(services: Services, healthy: Collection[str] | None) -> str:
 
     def name(version: Version) -> str:
         """Return a version's name, with the digest of its tag."""
-        revision = version.revision.rpartition("/")[2]
+        revision = arn_suffix(version.revision)
         digest = version.digest_of_tag
         return f"{revision} at {digest[:19]}" if digest and not shared else revision
 

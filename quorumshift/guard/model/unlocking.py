@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.serialization import KeepsUnknownKeys, read_fields
 from quorumshift.domain.text import and_list
 from quorumshift.guard.model.services import Services, ServiceState, ServiceTasks
@@ -53,7 +53,7 @@ class Unlock(KeepsUnknownKeys):
 
     def covers(self, service: str, task: str) -> bool:
         """Whether this task (ARN) of that service must get no lock."""
-        return service in self.tasks and task_id(task).startswith(self.tasks[service] or "")
+        return service in self.tasks and arn_suffix(task).startswith(self.tasks[service] or "")
 
     def mark_tasks(self, service_tasks: Sequence[ServiceTasks]) -> tuple[ServiceTasks, ...]:
         """Add to the tasks of each service which of them it covers."""

@@ -9,12 +9,13 @@ from collections.abc import Callable, Iterable
 from importlib.resources import files
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import as_json
-from quorumshift.report.execution_data import arn_suffix, failures
+from quorumshift.report.execution_data import failures
 from quorumshift.report.record import (
     facts,
     failure_of,

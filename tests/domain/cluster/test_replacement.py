@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -25,7 +26,6 @@ from quorumshift.domain.cluster.replacement import (
     progress_of,
     read_record,
     record_text,
-    task_id,
 )
 from tests.domain.strategies import fleet
 
@@ -46,7 +46,7 @@ def test_a_tag_of_somebody_else_is_no_record(text: str | None) -> None:
 
 
 def test_a_task_has_one_id_and_a_member_without_a_task_has_none() -> None:
-    assert [task_id(arn) for arn in (f"{CLUSTER}/0a", "0a", None)] == ["0a", "0a", ""]
+    assert [arn_suffix(arn) for arn in (f"{CLUSTER}/0a", "0a", None)] == ["0a", "0a", ""]
 
 
 def task(name: str, colour: Colour = Colour.BLUE, ready: bool = True) -> Task:

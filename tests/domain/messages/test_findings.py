@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from quorumshift.domain import arns
 from quorumshift.domain.deployment.approval import HANDOVER, answered, asking_for_handover
 from quorumshift.domain.serialization import to_json
 from quorumshift.report import execution_data as read
@@ -386,7 +387,7 @@ def test_alarms_count_unless_it_was_said_that_they_do_not(said: Any) -> None:
 def test_small_readers() -> None:
     assert read.texts({"reasons": ["a", 7]}, "reasons") == ["a", "7"]
     assert read.texts({"reasons": "a"}, "reasons") == []
-    assert (read.arn_suffix("arn:x/c/7"), read.arn_suffix(None), read.arn_suffix("7")) == (
+    assert (arns.arn_suffix("arn:x/c/7"), arns.arn_suffix(None), arns.arn_suffix("7")) == (
         "7",
         "",
         "7",

@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.adapters.aws.ecs.service import EcsServiceSize
 from quorumshift.adapters.aws.functions import call
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Replacement
-from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift.states import SAVE_SNAPSHOT
 from quorumshift.usecases.reconciling import NodeReplacer
@@ -138,7 +138,7 @@ class Triggers:
             ServiceScaling(scaling, names.cluster, names.service),
         )
         self._say(f"an operator replaces {task.address}")
-        replacing.begin(Replacement(task_id(arn), len(self.observe().tasks), self.at))
+        replacing.begin(Replacement(arn_suffix(arn), len(self.observe().tasks), self.at))
 
     def _end(self, tasks: list[Task]) -> list[str]:
         """The ARNs of tasks that AWS ends from now on."""

@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.adapters.aws.ecs.service import TaskLocks, record_of
-from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.handover.lock_record import (
     TAG,
@@ -70,11 +70,11 @@ class EcsTaskProtection:
         failures = self._update(todo, protectionEnabled=True, expiresInMinutes=minutes)
         # A release between the record and the renewal has removed that record, and not this lock.
         for task, record in renewed.items():
-            if all(task_id(one.get("arn")) != task_id(task) for one in failures):
+            if all(arn_suffix(one.get("arn")) != arn_suffix(task) for one in failures):
                 self._record(task, f"{key}:renewed", record)
         if first := next((one for one in failures if one.get("reason") != _STOPPING), None):
             raise ChangeRefused(
-                f"ECS refused to protect task {task_id(first.get('arn'))}: {first.get('reason')} "
+                f"ECS refused to protect task {arn_suffix(first.get('arn'))}: {first.get('reason')} "
                 f"{first.get('detail', '')}; the number of protected tasks cannot exceed the "
                 "service's desired count"
             )
@@ -91,14 +91,14 @@ class EcsTaskProtection:
                 again: dict[str, Any] = {"protectionEnabled": True, "expiresInMinutes": minutes}
                 failures += self._update([task], **again)
         left = [one for one in failures if one.get("reason") not in _GONE]
-        failed = {task_id(one.get("arn")) for one in failures}
+        failed = {arn_suffix(one.get("arn")) for one in failures}
         for task, one in held.items():
-            if one.record and task_id(task) not in failed:
+            if one.record and arn_suffix(task) not in failed:
                 self._forget(task, one.keys)
         if left:
             raise ChangeRefused(
                 "ECS refused to remove scale-in protection from task "
-                f"{task_id(left[0].get('arn'))}: {left[0].get('reason')} "
+                f"{arn_suffix(left[0].get('arn'))}: {left[0].get('reason')} "
                 f"{left[0].get('detail', '')}; the protection will expire automatically"
             )
 
@@ -150,7 +150,7 @@ class EcsTaskProtection:
             if _NO_TAGS_ANY_MORE in aws_error_message(error):
                 return
             raise ChangeRefused(
-                f"cannot add the {TAG} tag to task {task_id(task)}: {aws_error_message(error)}. The task was "
+                f"cannot add the {TAG} tag to task {arn_suffix(task)}: {aws_error_message(error)}. The task was "
                 "not locked, because quorumshift needs this tag to distinguish its lock from other "
                 "scale-in protection"
             ) from error
@@ -164,7 +164,7 @@ class EcsTaskProtection:
             if _NO_TAGS_ANY_MORE in aws_error_message(error):
                 return
             raise ChangeRefused(
-                f"cannot remove the {TAG} tag from task {task_id(task)}: {aws_error_message(error)}"
+                f"cannot remove the {TAG} tag from task {arn_suffix(task)}: {aws_error_message(error)}"
             ) from error
 
     def _update(self, tasks: Sequence[str], **what: Any) -> list[dict[str, Any]]:
@@ -174,7 +174,7 @@ class EcsTaskProtection:
                 answer = self._ecs.update_task_protection(cluster=self._cluster, tasks=some, **what)
             except ClientError as error:
                 raise ChangeRefused(
-                    f"cannot update scale-in protection for {', '.join(map(task_id, some))}: "
+                    f"cannot update scale-in protection for {', '.join(map(arn_suffix, some))}: "
                     f"{aws_error_message(error)}"
                 ) from error
             failures += answer.get("failures", [])

@@ -13,9 +13,10 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.newer_fields import RAW
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
-from quorumshift.domain.cluster.replacement import mark_leaving, read_record, record_text, task_id
+from quorumshift.domain.cluster.replacement import mark_leaving, read_record, record_text
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Blueprint, Capacity, TaskNetwork
 from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import ChangeRefused, MissingResource
@@ -158,13 +159,13 @@ class TaskLocks:
         The ARNs in ECS's answer lack the name of the cluster, unlike those of all its other calls
         (AWS CLI's example of ``get-task-protection``). So the ids are compared.
         """
-        asked = {task_id(task): task for task in tasks}
+        asked = {arn_suffix(task): task for task in tasks}
         until = {}
         for some in chunks(tasks, _AT_ONCE):
             found = self._ecs.get_task_protection(cluster=self._cluster, tasks=some)
             for one in found["protectedTasks"]:
                 if one.get("protectionEnabled") and one.get("expirationDate"):
-                    until[asked[task_id(one["taskArn"])]] = one["expirationDate"].timestamp()
+                    until[asked[arn_suffix(one["taskArn"])]] = one["expirationDate"].timestamp()
         return until
 
     def described(self, tasks: Sequence[str]) -> Iterator[dict[str, Any]]:
@@ -303,7 +304,7 @@ class EcsService:
                 locked_until=(until := locks.get(str(task["taskArn"]))),
                 foreign_until=foreign_until(record_of(task), until),
                 zone=str(task.get("availabilityZone") or ""),
-                instance=task_id(task.get("containerInstanceArn") or ""),
+                instance=arn_suffix(task.get("containerInstanceArn") or ""),
                 healthy=tuple(sorted(_healthy(task))),
                 containers=tuple(sorted(one["name"] for one in task.get("containers") or ())),
                 spot=task.get("capacityProviderName") == SPOT,
@@ -475,7 +476,7 @@ def _unreadable(service: dict[str, Any], tasks: Iterable[dict[str, Any]]) -> Ite
     for task in tasks:
         for key, text in tags_named(LOCK_TAG, task.get("tags")).items():
             if task.get("desiredStatus") != _STOPPED and read_lock_record(text) is None:
-                yield f"{key} of task {task_id(task['taskArn'])}"
+                yield f"{key} of task {arn_suffix(task['taskArn'])}"
 
 
 def _find_primary_deployment(sets: Sequence[dict[str, Any]]) -> str:

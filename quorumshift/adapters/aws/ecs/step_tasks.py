@@ -12,6 +12,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.aws.log_tail import read_log_tail
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.step_task import (
     TAG,
     StepTask,
@@ -84,7 +85,7 @@ class EcsStepTasks:
 
     def quote_log(self, task: StepTask) -> str:
         """Say where the command's log is, and quote its last lines."""
-        task_id = task.arn.rpartition("/")[2]
+        task_id = arn_suffix(task.arn)
         try:
             response = self.ecs.describe_task_definition(taskDefinition=task.definition)
             container = response["taskDefinition"]["containerDefinitions"][0]

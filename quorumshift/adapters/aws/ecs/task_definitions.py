@@ -12,6 +12,7 @@ from botocore.validate import ParamValidator
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.adapters.aws.newer_fields import RAW, known, newer
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.serving import (
     Deployed,
     before_tag_moved,
@@ -78,7 +79,7 @@ class EcsTaskDefinitions:
             return self.live()
         if name == PREVIOUS:
             return self._previous()
-        family = name.rpartition("/")[2].rpartition(":")[0]
+        family = arn_suffix(name).rpartition(":")[0]
         if family != self._family:
             raise InvalidRequest(
                 f"taskDefinition: {name!r} belongs to another family; this service runs "
@@ -199,7 +200,7 @@ class EcsTaskDefinitions:
         if not self._needed:
             return ""
         return self.why_file_self_promoting(
-            self.contents(task_definition), task_definition.rpartition("/")[2]
+            self.contents(task_definition), arn_suffix(task_definition)
         )
 
     def why_file_self_promoting(self, contents: dict[str, Any], name: str) -> str:
@@ -327,7 +328,7 @@ class EcsTaskDefinitions:
         lost = [path for path, value in sent.items() if kept.get(path) != value]
         arn = str(answer["taskDefinition"]["taskDefinitionArn"])
         if lost:
-            raise _not_carried(lost, f"missing from the new revision {arn.rpartition('/')[2]}")
+            raise _not_carried(lost, f"missing from the new revision {arn_suffix(arn)}")
         return arn
 
     def _describe(self, arn: str) -> tuple[dict[str, Any], list[dict[str, str]]]:
@@ -389,7 +390,7 @@ class EcsTaskDefinitions:
         return self.resolve(f"{self._family}:{found}")
 
     def _newest(self, count: int) -> list[str]:
-        return [arn.rpartition("/")[2] for arn in self._arns()][:count]
+        return [arn_suffix(arn) for arn in self._arns()][:count]
 
     def _arns(self) -> list[str]:
         """The active revisions, newest first."""
