@@ -1,15 +1,13 @@
-"""Stored forms: frozen dataclasses to JSON values and back, and records in tags.
+"""Converts frozen dataclasses to and from JSON, and parses records stored in tags.
 
-An observation or a plan is part of a state machine's state, so it must survive the way through
-JSON. Keys become camelCase, enumerations become their values, tuples and sets become lists.
-Nothing else is supported.
+Step Functions passes observations and plans between states as JSON. Field names become camelCase
+keys, enums become their values, and tuples and sets become lists. No other types are supported.
 
-The two ends are rarely deployed at the same moment. So a reader ignores a key that it does not
-know, because a newer version wrote it; a :class:`KeepsUnknownKeys` also writes it back. A missing
-key or a wrong type is an error. A field that is added later has a default, for what an older
-version wrote.
+The reader and the writer are often different releases. The reader therefore ignores unknown keys,
+and a :class:`KeepsUnknownKeys` also writes them back. A missing key or a wrong type is an error, so
+every new field needs a default. A renamed field needs :func:`stored_as`.
 
-How to read a type is worked out once, because a handover reads hundreds of observations.
+The reader for each type is cached, because a handover reads hundreds of observations.
 """
 
 from __future__ import annotations
@@ -26,36 +24,37 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 Reader = Callable[[Any], Any]
-_PLAIN = (str, int, float, bool, type(None))
-_AS_THEY_ARE = frozenset(_PLAIN)
+_SCALAR_TYPES = (str, int, float, bool, type(None))
+_SCALAR_TYPE_SET = frozenset(_SCALAR_TYPES)
 
 
-class _Misfit(Exception):
-    """A value does not fit. ``place``: where in the value, as far as that is known yet."""
+class _TypeMismatch(Exception):
+    """A JSON value doesn't match its type. ``path`` grows as the error propagates outwards."""
 
     def __init__(self, said: str, place: str = "") -> None:
         super().__init__(said)
         self.said = said
         self.place = place
 
-    def within(self, place: str) -> _Misfit:
-        """The same error, with the place of the value around it."""
-        return _Misfit(self.said, place + self.place)
+    def within(self, parent_path: str) -> _TypeMismatch:
+        return _TypeMismatch(self.said, parent_path + self.place)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class KeepsUnknownKeys:
-    """The base of a value that several releases read, change and write. What a newer one has added
-    survives ``replace``, and takes no part in comparisons."""
+    """The base class for values that several releases read, change and write back.
+
+    Keys that a newer release added survive ``replace``, and are ignored in comparisons.
+    """
 
     unknown_keys: tuple[tuple[str, Any], ...] = dataclasses.field(
         default=(), kw_only=True, compare=False, repr=False
     )
 
 
-def stored_fields(kind: Any) -> list[dataclasses.Field[Any]]:
+def stored_fields(value_type: Any) -> list[dataclasses.Field[Any]]:
     """Return the fields of a dataclass that have a JSON key."""
-    return [field for field in dataclasses.fields(kind) if field.name != "unknown_keys"]
+    return [field for field in dataclasses.fields(value_type) if field.name != "unknown_keys"]
 
 
 def stored_as(key: str) -> dict[str, Any]:
@@ -74,193 +73,198 @@ def also_written_as(key: str) -> dict[str, Any]:
 
 
 def once_stored_as(key: str, convert: Reader) -> dict[str, Any]:
-    """Return the metadata of a field that an earlier release stored under ``key``. ``convert``
-    makes today's value of that one. Today's key has precedence."""
+    """Return the metadata of a field that an earlier release stored under ``key``.
+
+    ``convert`` turns the old value into the current type. If both keys exist, the current one wins.
+    """
     return {"once": (key, convert)}
 
 
-def aliases(kind: Any) -> tuple[tuple[str, str], ...]:
+def aliases(value_type: Any) -> tuple[tuple[str, str], ...]:
     """Return the earlier key and the name of each field of a dataclass that is written twice."""
-    marked = (field for field in dataclasses.fields(kind) if "alias" in field.metadata)
+    marked = (field for field in dataclasses.fields(value_type) if "alias" in field.metadata)
     return tuple((field.metadata["alias"], field.name) for field in marked)
 
 
 def to_json(value: Any) -> Any:
-    """Return ``value``, a dataclass or anything that one may hold, as plain JSON values."""
-    kind: type = type(value)
-    return value if kind in _AS_THEY_ARE else _writer(kind)(value)
+    """Convert a dataclass, or any value that one may contain, to plain JSON values."""
+    value_type: type = type(value)
+    return value if value_type in _SCALAR_TYPE_SET else _build_writer(value_type)(value)
 
 
-def from_json(kind: type[T], value: Any) -> T:
-    """Rebuild a ``kind`` from what :func:`to_json` gave.
+def from_json(value_type: type[T], value: Any) -> T:
+    """Rebuild a value from the output of :func:`to_json`.
 
-    Raises ``ValueError`` that names the place when a key is missing or of another type.
+    Raises ``ValueError`` with the JSON path if a key is missing or has the wrong type.
     """
     try:
-        read: Reader = _reader(typing.cast(Any, kind))
+        read: Reader = _build_reader(typing.cast(Any, value_type))
         return typing.cast(T, read(value))
-    except _Misfit as wrong:
-        raise ValueError(f"{kind.__name__}{wrong.place}: {wrong.said}") from None
+    except _TypeMismatch as mismatch:
+        raise ValueError(f"{value_type.__name__}{mismatch.place}: {mismatch.said}") from None
 
 
-def from_partial_json(kind: type[T], value: Any) -> T:
-    """Rebuild a dataclass whose fields all have defaults, and so have those of the dataclasses
-    directly in it. Never raises: a field that is missing, null or malformed gets its default."""
+def from_partial_json(value_type: type[T], value: Any) -> T:
+    """Rebuild a dataclass, using the default for any missing, null or malformed field.
+
+    Every field must have a default, including the fields of directly nested dataclasses.
+    """
     fields: dict[str, Any] = {}
-    given = value if isinstance(value, Mapping) else {}
-    for key, name, read, hint in _fields(typing.cast(Any, kind)):
-        if (item := given.get(key)) is None:
+    document = value if isinstance(value, Mapping) else {}
+    for key, name, read, hint in _list_field_readers(typing.cast(Any, value_type)):
+        if (item := document.get(key)) is None:
             continue
         inner = typing.get_args(hint)[0] if isinstance(hint, types.UnionType) else hint
         if isinstance(inner, type) and dataclasses.is_dataclass(inner):
             fields[name] = from_partial_json(inner, item)
         else:
-            with contextlib.suppress(_Misfit):
+            with contextlib.suppress(_TypeMismatch):
                 fields[name] = read(item)
-    return kind(**fields)
+    return value_type(**fields)
 
 
 @functools.cache
-def _writer(kind: type) -> Callable[[Any], Any]:
-    """A function that writes values of this class. Raises ``TypeError`` if the class is not
-    supported."""
-    if dataclasses.is_dataclass(kind):
-        return functools.partial(_write_dataclass, (*_keys(kind), *aliases(kind)))
-    if issubclass(kind, enum.Enum):
+def _build_writer(value_type: type) -> Callable[[Any], Any]:
+    """Return a function that serializes this type, or raise ``TypeError`` if it's unsupported."""
+    if dataclasses.is_dataclass(value_type):
+        return functools.partial(_write_dataclass, (*_keys(value_type), *aliases(value_type)))
+    if issubclass(value_type, enum.Enum):
         return lambda value: value.value
-    if issubclass(kind, (set, frozenset)):
+    if issubclass(value_type, (set, frozenset)):
         return lambda value: sorted(map(to_json, value))
-    if issubclass(kind, (tuple, list)):
+    if issubclass(value_type, (tuple, list)):
         return lambda value: [to_json(item) for item in value]
-    if issubclass(kind, Mapping):
+    if issubclass(value_type, Mapping):
         return lambda value: {str(key): to_json(item) for key, item in value.items()}
-    if issubclass(kind, _PLAIN):
+    if issubclass(value_type, _SCALAR_TYPES):
         return lambda value: value
-    raise TypeError(f"{kind.__name__} cannot be serialized to JSON")
+    raise TypeError(f"{value_type.__name__} cannot be serialized to JSON")
 
 
 def _write_dataclass(keys: tuple[tuple[str, str], ...], value: Any) -> dict[str, Any]:
-    written: dict[str, Any] = {}
+    document: dict[str, Any] = {}
     for key, name in keys:
         item = getattr(value, name)
-        kind: type = type(item)
-        written[key] = item if kind in _AS_THEY_ARE else _writer(kind)(item)
+        value_type: type = type(item)
+        document[key] = item if value_type in _SCALAR_TYPE_SET else _build_writer(value_type)(item)
     if isinstance(value, KeepsUnknownKeys):
-        written.update(value.unknown_keys)
-    return written
+        document.update(value.unknown_keys)
+    return document
 
 
 @functools.cache
-def _reader(kind: Any) -> Reader:
-    """A function that reads values of this type. Raises ``TypeError`` if the type is not
-    supported."""
-    origin = typing.get_origin(kind)
-    arguments = typing.get_args(kind)
-    if kind is Any:
+def _build_reader(value_type: Any) -> Reader:
+    """Return a function that deserializes this type, or raise ``TypeError`` if it's unsupported."""
+    origin = typing.get_origin(value_type)
+    arguments = typing.get_args(value_type)
+    if value_type is Any:
         return lambda value: value
     if origin in (types.UnionType, typing.Union):
-        rest = [argument for argument in arguments if argument is not type(None)]
-        if len(rest) != 1:
-            raise TypeError(f"only optional values are supported, not {kind}")
-        read = _reader(rest[0])
+        non_null_types = [argument for argument in arguments if argument is not type(None)]
+        if len(non_null_types) != 1:
+            raise TypeError(f"only optional values are supported, not {value_type}")
+        read = _build_reader(non_null_types[0])
         return lambda value: None if value is None else read(value)
-    if dataclasses.is_dataclass(kind):
-        return functools.partial(_read_dataclass, typing.cast(type, kind))
+    if dataclasses.is_dataclass(value_type):
+        return functools.partial(_read_dataclass, typing.cast(type, value_type))
     if origin in (tuple, frozenset, list):
-        return functools.partial(_read_list, origin, _reader(arguments[0]))
+        return functools.partial(_read_list, origin, _build_reader(arguments[0]))
     if origin in (dict, Mapping):
-        return functools.partial(_read_object, _reader(arguments[1]))
-    if issubclass(kind, enum.Enum):
-        return functools.partial(_read_member, kind)
-    return functools.partial(_read_plain, kind)
+        return functools.partial(_read_object, _build_reader(arguments[1]))
+    if issubclass(value_type, enum.Enum):
+        return functools.partial(_read_enum, value_type)
+    return functools.partial(_read_scalar, value_type)
 
 
-def _read_dataclass(kind: type, value: Any) -> Any:
+def _read_dataclass(value_type: type, value: Any) -> Any:
     if not isinstance(value, dict):
-        raise _Misfit(f"expected an object, not {value!r}")
+        raise _TypeMismatch(f"expected an object, not {value!r}")
     fields: dict[str, Any] = {}
-    for key, name, read, hint in _fields(kind):
+    for key, name, read, hint in _list_field_readers(value_type):
         if key in value:
             item = value[key]
             try:
                 fields[name] = item if type(item) is hint else read(item)
-            except _Misfit as wrong:
-                raise wrong.within(f".{key}") from None
-    if len(fields) < len(value) and issubclass(kind, KeepsUnknownKeys):
-        known = {key for key, *_ in _fields(typing.cast(Any, kind))}
-        fields["unknown_keys"] = tuple(pair for pair in value.items() if pair[0] not in known)
+            except _TypeMismatch as mismatch:
+                raise mismatch.within(f".{key}") from None
+    if len(fields) < len(value) and issubclass(value_type, KeepsUnknownKeys):
+        known_keys = {key for key, *_ in _list_field_readers(typing.cast(Any, value_type))}
+        fields["unknown_keys"] = tuple(pair for pair in value.items() if pair[0] not in known_keys)
     try:
-        return kind(**fields)
+        return value_type(**fields)
     except TypeError:
-        missing = sorted({key for key, _ in _keys(kind)} - set(value) - _optional(kind))
-        raise _Misfit(f"missing {', '.join(missing)}") from None
+        missing = sorted(
+            {key for key, _ in _keys(value_type)} - set(value) - _find_optional_keys(value_type)
+        )
+        raise _TypeMismatch(f"missing {', '.join(missing)}") from None
 
 
-def _read_list(make: Callable[[list[Any]], Any], read: Reader, value: Any) -> Any:
+def _read_list(collection_type: Callable[[list[Any]], Any], read: Reader, value: Any) -> Any:
     if not isinstance(value, list):
-        raise _Misfit(f"expected a list, not {value!r}")
+        raise _TypeMismatch(f"expected a list, not {value!r}")
     items: list[Any] = []
     try:
         for item in value:
             items.append(read(item))  # the count so far is the failing index
-    except _Misfit as wrong:
-        raise wrong.within(f"[{len(items)}]") from None
-    return make(items)
+    except _TypeMismatch as mismatch:
+        raise mismatch.within(f"[{len(items)}]") from None
+    return collection_type(items)
 
 
 def _read_object(read: Reader, value: Any) -> Any:
     if not isinstance(value, dict):
-        raise _Misfit(f"expected an object, not {value!r}")
-    found: dict[str, Any] = {}
+        raise _TypeMismatch(f"expected an object, not {value!r}")
+    items: dict[str, Any] = {}
     for key, item in value.items():
         try:
-            found[key] = read(item)
-        except _Misfit as wrong:
-            raise wrong.within(f".{key}") from None
-    return found
+            items[key] = read(item)
+        except _TypeMismatch as mismatch:
+            raise mismatch.within(f".{key}") from None
+    return items
 
 
-def _read_member(kind: type[enum.Enum], value: Any) -> Any:
+def _read_enum(value_type: type[enum.Enum], value: Any) -> Any:
     try:
-        return kind(value)
+        return value_type(value)
     except ValueError:
-        allowed = ", ".join(str(item.value) for item in kind)
-        raise _Misfit(f"{value!r} is not one of {allowed}") from None
+        allowed = ", ".join(str(item.value) for item in value_type)
+        raise _TypeMismatch(f"{value!r} is not one of {allowed}") from None
 
 
-def _read_plain(kind: type, value: Any) -> Any:
-    if type(value) is kind:
+def _read_scalar(value_type: type, value: Any) -> Any:
+    if type(value) is value_type:
         return value
-    if kind is float and isinstance(value, int) and not isinstance(value, bool):
+    if value_type is float and isinstance(value, int) and not isinstance(value, bool):
         return float(value)
-    if not isinstance(value, kind) or isinstance(value, bool):
-        raise _Misfit(f"expected {kind.__name__}, not {value!r}")
+    if not isinstance(value, value_type) or isinstance(value, bool):
+        raise _TypeMismatch(f"expected {value_type.__name__}, not {value!r}")
     return value
 
 
 @functools.cache
-def _fields(kind: Any) -> tuple[tuple[str, str, Reader, Any], ...]:
-    """For each field: its key and name, the function that reads it, and the type that needs no
-    reading."""
-    hints = typing.get_type_hints(kind)
-    stored = ((field.name, field.metadata.get("once")) for field in dataclasses.fields(kind))
-    earlier = [(once[0], name, once[1], None) for name, once in stored if once]
-    keys = (*aliases(kind), *_keys(kind))
-    return (*earlier, *((key, name, _reader(hints[name]), hints[name]) for key, name in keys))
+def _list_field_readers(value_type: Any) -> tuple[tuple[str, str, Reader, Any], ...]:
+    """Return each field's JSON key, name, reader and type. Values of that type skip the reader."""
+    hints = typing.get_type_hints(value_type)
+    stored = ((field.name, field.metadata.get("once")) for field in dataclasses.fields(value_type))
+    legacy_readers = [(once[0], name, once[1], None) for name, once in stored if once]
+    keys = (*aliases(value_type), *_keys(value_type))
+    return (
+        *legacy_readers,
+        *((key, name, _build_reader(hints[name]), hints[name]) for key, name in keys),
+    )
 
 
 @functools.cache
-def _keys(kind: Any) -> tuple[tuple[str, str], ...]:
-    return tuple((key_of(field), field.name) for field in stored_fields(kind))
+def _keys(value_type: Any) -> tuple[tuple[str, str], ...]:
+    return tuple((key_of(field), field.name) for field in stored_fields(value_type))
 
 
-def _optional(kind: Any) -> set[str]:
-    """The keys that may be left out: those of fields with a default."""
-    none = dataclasses.MISSING
+def _find_optional_keys(value_type: Any) -> set[str]:
+    no_default = dataclasses.MISSING
     return {
         key_of(field)
-        for field in dataclasses.fields(kind)
-        if field.default is not none or field.default_factory is not none
+        for field in dataclasses.fields(value_type)
+        if field.default is not no_default or field.default_factory is not no_default
     }
 
 
@@ -281,8 +285,7 @@ def key_at(name: str, at: float) -> str:
 
 
 def tags_named(name: str, tags: Iterable[Mapping[str, str]] | None) -> dict[str, str]:
-    """Return key → value of those ECS tags that hold a record of this name. The name alone is
-    such a key too."""
+    """Return the ECS tags whose key is ``name``, with or without a timestamp."""
     return {
         tag["key"]: tag.get("value", "")
         for tag in tags or ()
@@ -291,17 +294,21 @@ def tags_named(name: str, tags: Iterable[Mapping[str, str]] | None) -> dict[str,
 
 
 def read_fields(text: str | None, **patterns: str) -> dict[str, str] | None:
-    """Read a value such as ``until:17 before:-``. ``patterns``: name → regular expression of each
-    field that it must have. Other fields are a newer version's, and are skipped.
+    """Parse a tag value such as ``until:17 before:-``.
 
-    Returns ``None`` if a field is missing or does not match.
+    ``patterns`` has a regular expression for each required field. Returns ``None`` if one is
+    missing or doesn't match. Other fields may come from a newer release, and aren't checked.
     """
-    found = {name: value for name, _, value in (w.partition(":") for w in (text or "").split(" "))}
-    fits = (name in found and re.fullmatch(one, found[name]) for name, one in patterns.items())
-    return found if all(fits) else None
+    fields = {
+        name: value for name, _, value in (word.partition(":") for word in (text or "").split(" "))
+    }
+    matches = (
+        name in fields and re.fullmatch(pattern, fields[name]) for name, pattern in patterns.items()
+    )
+    return fields if all(matches) else None
 
 
 def get_mapping(document: Mapping[str, Any], key: str) -> Mapping[str, Any]:
-    """The object under ``key``, or an empty one."""
-    found = document.get(key)
-    return found if isinstance(found, Mapping) else {}
+    """Return the JSON object under ``key``, or an empty one if there is none."""
+    value = document.get(key)
+    return value if isinstance(value, Mapping) else {}

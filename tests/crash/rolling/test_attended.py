@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.cli import guard_views as commands
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.guard.decisions import advice, rescue, verdict
+from quorumshift.guard.decisions import advice, problem_nodes, rescue, verdict
 from quorumshift.guard.decisions.duties import warnings
 from quorumshift.guard.decisions.nodes import ReplacementPlanner
 from tests.crash.campaign import tally_of_seeds
@@ -273,7 +273,11 @@ PLANTED = {
     ),
     "the advice does not help": (
         ("static,outside", "hang@0#1", "sick"),
-        [(ReplacementPlanner, "victim", None), (advice, "find_hung_nodes", lambda *_: [])],
+        [
+            (ReplacementPlanner, "victim", None),
+            (advice, "find_hung_nodes", lambda *_: []),
+            (problem_nodes, "find_hung_nodes", lambda *_: []),
+        ],
     ),
     "a message and status differ": (
         ("static,outside", "hang@0#3", "views"),
