@@ -38,7 +38,7 @@ def _classes() -> Iterator[type]:
 
 CLASSES = list(_classes())
 NEVER_STORED = (
-    *(f"quorumshift.guard.model.{name}" for name in ("actions", "knowledge", "plan")),
+    *(f"quorumshift.guard.model.{name}" for name in ("actions", "loop_context", "duty_result")),
     *(f"quorumshift.guard.decisions.{name}" for name in ("endings", "routines", "rules")),
 )
 """Their types live for one invocation, so no document has their codes or lacks their fields."""
@@ -85,12 +85,12 @@ SAYS_SOMETHING: dict[str, Any] = {
     "LimitedContract.page": "docs/blue-green/handover.md",
     "Move.pending": True,  # the repair loop goes on unless it saw that nothing is left
     "Plan.cover": "quorum",
-    "Poll.phase": "replacing",
+    "PollState.phase": "replacing",
     "Policy.reconcile": True,
     "Policy.voters": "all",
     "Problem.locks_green": True,
-    "Record.status": "running",
-    "Report.capabilities": "full",
+    "DeploymentRecord.status": "running",
+    "MemberStatus.capabilities": "full",
     "ServiceTasks.may_retire": True,
     "Request.when_busy": "fail",
     "Verification.decision": "proceed",  # earlier releases stored no other verdict
