@@ -61,6 +61,7 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
 
 
 def on_a_terminal(monkeypatch: pytest.MonkeyPatch, said: str) -> None:
+    monkeypatch.delenv("COLUMNS", raising=False)  # or the messages would be wrapped
     terminal = io.StringIO(said)
     monkeypatch.setattr(terminal, "isatty", lambda: True, raising=False)
     monkeypatch.setattr("sys.stdin", terminal)

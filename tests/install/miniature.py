@@ -14,6 +14,7 @@ import tomli_w
 from awsstage.core.world import REGION
 from awsstage.lambdas.code import packed as zipped
 from awsstage.testing.service import stage as create_stage
+from awsstage.testing.service import until
 from quorumshift.adapters.aws.ecs import service as ecs_service
 from quorumshift.cli.commands.install import blue_green, installer, waiting
 from quorumshift.cli.main import main
@@ -93,6 +94,20 @@ class Miniature:
         output = self.run(command, exit_code)
         assert self.count_events() == before
         return output
+
+    def wait_for_cluster(self, *_):
+        """Return the scripted cluster once ECS's first deployment has ended. A real cluster isn't
+        locked before then, and the next command would refuse to run."""
+        ecs, name = self.stage.ecs, self.stage.name
+
+        def list_active_deployments():
+            return ecs.list_service_deployments(
+                cluster=name, service=name, status=["PENDING", "IN_PROGRESS"]
+            )["serviceDeployments"]
+
+        if ecs_service.find(ecs, name, name):
+            until(lambda: not list_active_deployments())
+        return self.cluster
 
     def count_events(self):
         """Count the events of each stack that exists, by the end of its name."""
@@ -183,7 +198,7 @@ def miniature(world, engine, role, tmp_path, capsys, monkeypatch):
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
     monkeypatch.setattr(installer.Installer, "synthesize", lambda _: (0, stacks.synthesize()))
     monkeypatch.setattr(blue_green.doctor, "diagnosis", lambda _: stacks.doctor_groups)
-    monkeypatch.setattr(blue_green, "wait_for_cluster", lambda *_: stacks.cluster)
+    monkeypatch.setattr(blue_green, "wait_for_cluster", stacks.wait_for_cluster)
     monkeypatch.setattr(Service, "describe_pending_settings", lambda _: "")
     monkeypatch.setattr("quorumshift.install.stacks.PAUSE_SECONDS", 0.2)
     yield stacks
