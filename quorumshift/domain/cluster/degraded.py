@@ -19,36 +19,38 @@ _ADVICE = (
 )
 
 
-def can_meet_policy(seen: ClusterObservation, policy: Policy) -> bool:
+def can_meet_policy(cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether the service's desired count allows as many voters as the policy requires."""
-    return seen.desired_voters >= max(policy.minimum_voters, 2 * policy.tolerance + 1)
+    return cluster.desired_voters >= max(policy.minimum_voters, 2 * policy.tolerance + 1)
 
 
-def relax_for_old_nodes(seen: ClusterObservation, policy: Policy) -> Policy:
+def relax_for_old_nodes(cluster: ClusterObservation, policy: Policy) -> Policy:
     """Return a policy that requires only a quorum, unless green may be why voters are missing."""
-    unhealthy = health_of(seen, policy).complaints
-    green_fails = any(n.colour is Colour.GREEN and n.address in unhealthy for n in seen.voters)
-    blue_votes = any(node.colour is Colour.BLUE for node in seen.voters)
-    if green_fails or not blue_votes or not can_meet_policy(seen, policy):
+    unhealthy = health_of(cluster, policy).complaints
+    has_unhealthy_green = any(
+        node.colour is Colour.GREEN and node.address in unhealthy for node in cluster.voters
+    )
+    has_blue_voter = any(node.colour is Colour.BLUE for node in cluster.voters)
+    if has_unhealthy_green or not has_blue_voter or not can_meet_policy(cluster, policy):
         return policy
     return replace(policy, tolerance=0, minimum_voters=1)
 
 
-def is_degraded(seen: ClusterObservation, policy: Policy) -> bool:
+def is_degraded(cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether the cluster fails the health check, but would pass it with ``allowDegraded``."""
-    if assess(seen, policy).decision is Decision.PROCEED:
+    if assess(cluster, policy).decision is Decision.PROCEED:
         return False
-    return assess(seen, relax_for_old_nodes(seen, policy)).decision is Decision.PROCEED
+    return assess(cluster, relax_for_old_nodes(cluster, policy)).decision is Decision.PROCEED
 
 
-def has_only_blue_voters(seen: ClusterObservation) -> bool:
+def has_only_blue_voters(cluster: ClusterObservation) -> bool:
     """Whether every voter that still has a task belongs to the serving task set."""
-    return all(node.colour is Colour.BLUE for node in seen.voters if node.task)
+    return all(node.colour is Colour.BLUE for node in cluster.voters if node.task)
 
 
-def suggest_override(text: str, seen: ClusterObservation | None, policy: Policy) -> str:
+def suggest_override(text: str, cluster: ClusterObservation | None, policy: Policy) -> str:
     """Append a recommendation of ``allowDegraded`` to a refusal, if the override would help."""
     # Once green votes, a missing voter may have been one of green's.
-    if seen is None or any(node.colour is Colour.GREEN for node in seen.voters):
+    if cluster is None or any(node.colour is Colour.GREEN for node in cluster.voters):
         return text
-    return f"{text} {_ADVICE}" if is_degraded(seen, policy) else text
+    return f"{text} {_ADVICE}" if is_degraded(cluster, policy) else text

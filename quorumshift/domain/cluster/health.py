@@ -1,7 +1,7 @@
 """Decides whether the cluster is healthy, and whether the tasks of one colour may stop.
 
 A node is the leader only if it is in the highest term seen, and a majority of the voters follow it.
-A node that claims to lead in a lower term is a stale leader. Two claims in one term are waited for:
+A node that claims to lead in a lower term is a stale leader. Two claims in one term mean *wait*:
 etcd reports the term of the last *applied* entry, so for some milliseconds a new leader and the old
 one may show the same term.
 
@@ -9,8 +9,12 @@ A voter is healthy if it answered in time, is in the leader's term, and is only 
 the leader (dissertation, sections 3.4 and 3.10).
 
 The cluster is healthy if it has a leader, takes writes, and has enough healthy voters for the
-policy's tolerance. What is not known is never *proceed*, and an observation without nodes is
-*abort*.
+policy's tolerance. Missing information never results in *proceed*, and an observation without nodes
+results in *abort*.
+
+A *complaint* says why a node is unhealthy, and is worded to follow its address: "did not respond".
+A *limited* node runs software that can add members, but can't list or remove them, or transfer
+leadership.
 """
 
 from __future__ import annotations
@@ -36,8 +40,8 @@ from quorumshift.domain.cluster.policy import (
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.text import and_list, comma_list, counted
 
-_TRUSTED = (MemberListSource.CONFIRMED, MemberListSource.DECLARED)
-_PIECED_TOGETHER = (
+_TRUSTED_SOURCES = (MemberListSource.CONFIRMED, MemberListSource.DECLARED)
+_INFERRED_LIST_WARNING = (
     "The member list is inferred (raft.allow_inferred is set), so it may not include members that "
     "did not respond."
 )
@@ -45,46 +49,48 @@ _PIECED_TOGETHER = (
 
 @dataclass(frozen=True, slots=True)
 class ClusterHealth:
-    """Who leads, and which voters are healthy."""
+    """The cluster's leader, and the health of each voter."""
 
     term: int | None
-    """The highest term seen; ``None``: no member answers."""
+    """The highest term that a member reports, or ``None`` if there is no such report."""
     leader: Node | None
     """The node that a majority of the voters follow."""
     why_leaderless: str
-    """Why there is no leader, as a sentence; empty: there is one."""
+    """A sentence that explains a missing leader, or an empty string."""
     healthy: tuple[Node, ...]
     """The healthy voters; empty without a leader."""
     complaints: dict[str, str]
     """What is wrong with each unhealthy voter, by address; empty without a leader."""
 
     def tolerance(self, voters: int) -> int:
-        """How many healthy voters may fail in a cluster of ``voters``; negative: no quorum."""
+        """Return how many more of the ``voters`` can fail. A negative result means no quorum."""
         return len(self.healthy) - quorum(voters)
 
 
 def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     """Find the leader that a majority follows, and the voters that are healthy under it."""
     if observation.declared:
-        return _readiness(observation.voters)
+        return _evaluate_readiness(observation.voters)
     members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     terms = [node.report.term for node in members if node.report]
     if not terms:
         return ClusterHealth(None, None, "No member responded.", (), {})
     term = max(terms)
-    claims = [node for node in members if _follows(node, node, term)]
-    if len(claims) > 1:
-        who = comma_list(node.address for node in claims)
+    claimed_leaders = [node for node in members if _follows(node, node, term)]
+    if len(claimed_leaders) > 1:
+        addresses = comma_list(node.address for node in claimed_leaders)
         why_leaderless = (
-            f"{len(claims)} nodes claim to be the leader in term {term} ({who}). This can happen "
+            f"{len(claimed_leaders)} nodes claim to be the leader in term {term} ({addresses}). This can happen "
             "briefly during an election. If it persists, check which of them belongs to a "
             "different cluster."
         )
         return ClusterHealth(term, None, why_leaderless, (), {})
-    if not claims:
-        why_leaderless = _explain_unreachable_voters(observation) or _no_leader(members, term)
+    if not claimed_leaders:
+        why_leaderless = _explain_unreachable_voters(observation) or _describe_election(
+            members, term
+        )
         return ClusterHealth(term, None, why_leaderless, (), {})
-    leader = claims[0]
+    leader = claimed_leaders[0]
     voters = observation.voters
     followers = [node for node in voters if _follows(node, leader, term)]
     if leader.role is not RaftRole.VOTER or len(followers) < quorum(len(voters)):
@@ -106,19 +112,25 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     return ClusterHealth(term, leader, "", healthy, complaints)
 
 
-def _readiness(nodes: Sequence[Node]) -> ClusterHealth:
-    """A declared node is healthy by its own word, with a leader or without."""
-    said = {n.address: n.report.unhealthy_reason if n.report else "did not respond" for n in nodes}
-    ready = tuple(node for node in nodes if not said[node.address])
+def _evaluate_readiness(nodes: Sequence[Node]) -> ClusterHealth:
+    """Evaluate a declared server, whose nodes are healthy if they report that they're ready. No
+    leader is required, and the nodes have no real Raft term."""
+    reasons = {
+        node.address: node.report.unhealthy_reason if node.report else "did not respond"
+        for node in nodes
+    }
+    ready = tuple(node for node in nodes if not reasons[node.address])
     leader = next((node for node in ready if _follows(node, node, 0)), None)
-    return ClusterHealth(None, leader, "", ready, {at: why for at, why in said.items() if why})
+    return ClusterHealth(
+        None, leader, "", ready, {address: why for address, why in reasons.items() if why}
+    )
 
 
 def readiness_text(observation: ClusterObservation, health: ClusterHealth) -> str:
     """Say how many declared nodes are ready, and why the others are not."""
     total = max(len(observation.voters), observation.desired)
-    others = (f" {address} {why}." for address, why in sorted(health.complaints.items()))
-    return f"{len(health.healthy)} of {total} nodes are ready.{''.join(others)}"
+    complaints = (f" {address} {why}." for address, why in sorted(health.complaints.items()))
+    return f"{len(health.healthy)} of {total} nodes are ready.{''.join(complaints)}"
 
 
 def claimants(observation: ClusterObservation) -> tuple[Node, ...]:
@@ -129,8 +141,7 @@ def claimants(observation: ClusterObservation) -> tuple[Node, ...]:
 
 
 def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) -> str:
-    """What is wrong with a member under this leader, as the rest of a sentence that begins with its
-    address; empty: nothing."""
+    """Return the complaint about a member under this leader, or an empty string if it's healthy."""
     report = node.report
     if node.stopping:
         return "is being stopped by AWS"
@@ -149,14 +160,14 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
     lag = lag_of(node, leader)
     if lag > policy.trailing_entries:
         return f"is {lag:,} log entries behind (limit {policy.trailing_entries:,})"
-    known = frozenset(voter.raft_id for voter in voters if voter.raft_id is not None)
-    if report.voters is not None and report.voters != known:
+    listed_voter_ids = frozenset(voter.raft_id for voter in voters if voter.raft_id is not None)
+    if report.voters is not None and report.voters != listed_voter_ids:
         return "reports voters that do not match the member list"
     return ""
 
 
 def lag_of(node: Node, leader: Node) -> int:
-    """How many entries a member is behind the leader. Both must have answered."""
+    """Return how many log entries a member is behind the leader. Both must have responded."""
     if node.report is None or leader.report is None:
         raise ValueError(f"{node.address} or {leader.address} did not respond")
     return max(0, leader.report.last_index - node.report.last_index)
@@ -165,11 +176,11 @@ def lag_of(node: Node, leader: Node) -> int:
 def membership_problems(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> tuple[str, ...]:
-    """Return why the member list cannot be trusted, a sentence each; empty: it can."""
+    """Return a sentence for each reason not to trust the member list."""
     reasons = tuple(observation.unknown)
-    if observation.membership in _TRUSTED or _allowed(observation, policy):
+    if observation.membership in _TRUSTED_SOURCES or _accepts_inferred_list(observation, policy):
         return reasons
-    if observation.membership is MemberListSource.UNKNOWN and reasons:  # they say why there is none
+    if observation.membership is MemberListSource.UNKNOWN and reasons:  # already explained
         return reasons
     if observation.membership is MemberListSource.INFERRED and limited_nodes(observation):
         return (*reasons, " ".join(explain_missing_list(observation, contract)))
@@ -182,14 +193,14 @@ def membership_problems(
 
 
 def alarms(observation: ClusterObservation) -> tuple[str, ...]:
-    """Return why the cluster refuses writes, as its voters report it; empty: it takes them."""
-    reported: dict[str, list[str]] = {}
+    """Return a sentence for each alarm that the voters report, such as etcd's ``NOSPACE``."""
+    reporters_by_alarm: dict[str, list[str]] = {}
     for node in observation.voters:
         for alarm in node.report.alarms if node.report else ():
-            reported.setdefault(alarm, []).append(node.address)
+            reporters_by_alarm.setdefault(alarm, []).append(node.address)
     return tuple(
-        f"The cluster is rejecting some writes: {alarm} (reported by {comma_list(who)})."
-        for alarm, who in reported.items()
+        f"The cluster is rejecting some writes: {alarm} (reported by {comma_list(addresses)})."
+        for alarm, addresses in reporters_by_alarm.items()
     )
 
 
@@ -207,7 +218,7 @@ def never_confirmable(
 
 
 def foreign_nodes_text(nodes: Iterable[Node]) -> str:
-    """Which of these nodes belong to another cluster, and what to do; empty: none."""
+    """Describe the nodes that belong to another cluster, with advice, or return an empty string."""
     return ", ".join(f"{node.address} {node.other_cluster}" for node in nodes if node.other_cluster)
 
 
@@ -224,17 +235,18 @@ def _explain_unreachable_voters(observation: ClusterObservation) -> str:
     )
 
 
-def _no_leader(members: Sequence[Node], term: int) -> str:
-    stale = [
+def _describe_election(members: Sequence[Node], term: int) -> str:
+    """Report that ``term`` has no leader, and name any node that still claims an earlier term."""
+    stale_leaders = [
         f"{node.address} (term {node.report.term})"
         for node in members
         if node.report and node.report.leader == node.raft_id
     ]
     text = f"There is no leader in term {term}; an election is in progress."
-    return f"{text} Previous leader: {comma_list(stale)}." if stale else text
+    return f"{text} Previous leader: {comma_list(stale_leaders)}." if stale_leaders else text
 
 
-def _allowed(observation: ClusterObservation, policy: Policy) -> bool:
+def _accepts_inferred_list(observation: ClusterObservation, policy: Policy) -> bool:
     return observation.membership is MemberListSource.INFERRED and policy.allow_inferred
 
 
@@ -245,8 +257,11 @@ def _follows(node: Node, leader: Node, term: int) -> bool:
 
 
 class Decision(StrEnum):
-    """What a verdict allows. ``PROCEED``: known to be safe. ``WAIT``: not known yet; poll until the
-    deadline. ``ABORT``: known to be unsafe."""
+    """The outcome of a health check.
+
+    ``PROCEED``: known to be safe. ``WAIT``: not known yet; poll until the deadline. ``ABORT``:
+    known to be unsafe.
+    """
 
     PROCEED = "proceed"
     WAIT = "wait"
@@ -255,7 +270,7 @@ class Decision(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HealthEvidence:
-    """What a verdict is based on. Nodes are addresses, sorted."""
+    """The figures behind a verdict. Nodes are identified by address, and sorted."""
 
     term: int | None
     """The highest term seen."""
@@ -266,13 +281,13 @@ class HealthEvidence:
     learners: tuple[str, ...]
     """All learners."""
     quorum: int
-    """How many voters must agree; 0: not known."""
+    """How many voters must agree, or 0 if that isn't known."""
     healthy: tuple[str, ...]
     """The healthy voters."""
     unhealthy: tuple[str, ...]
     """The other voters."""
     tolerance: int | None
-    """How many healthy voters may still fail; ``None``: there is no leader to judge them by."""
+    """How many more voters can fail, or ``None`` if there is no leader to compare them with."""
     lag: int | None
     """How many log entries the slowest healthy voter is behind the leader."""
     membership: MemberListSource
@@ -288,11 +303,11 @@ class Verdict:
     decision: Decision
     """What to do."""
     reasons: tuple[str, ...]
-    """Why, at least one sentence, also for *proceed*."""
+    """At least one sentence that explains the decision, even if it's *proceed*."""
     evidence: HealthEvidence
-    """What it is based on."""
+    """The figures behind the decision."""
     copies: Comparison | None = None
-    """Whether the members' copies of the data agree; ``None``: they were not compared."""
+    """Whether the members' copies of the data agree, or ``None`` if they weren't compared."""
 
     @property
     def sentence(self) -> str:
@@ -303,7 +318,7 @@ class Verdict:
 def assess(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> Verdict:
-    """Judge whether one observation shows a healthy cluster. Never raises."""
+    """Decide whether one observation shows a healthy cluster. Never raises."""
     health = health_of(observation, policy)
     evidence = evidence_of(observation, health)
     decision, reasons = _judge(observation, health, policy, contract)
@@ -316,17 +331,19 @@ def steady(
     policy: Policy,
     contract: LimitedContract = UNNAMED_CONTRACT,
 ) -> Verdict:
-    """Judge the second of two observations: *wait* if the leader, the term or the voters changed
-    since the first.
+    """Decide whether the cluster has stayed healthy across two observations.
 
-    There must be ``stabilisation_seconds`` between them. A tenth less is accepted, because clocks
-    are adjusted.
+    The verdict is *wait* if the leader, the term or the voters have changed, or if the observations
+    are less than ``stabilisation_seconds`` apart. A tenth less is accepted, because clocks are
+    adjusted.
     """
     earlier, later = assess(first, policy, contract), assess(second, policy, contract)
     if later.decision is not Decision.PROCEED:
         return later
     if earlier.decision is not Decision.PROCEED:
-        reason = f"The cluster is healthy now, but was unhealthy {_seconds(first, second)} ago:"
+        reason = (
+            f"The cluster is healthy now, but was unhealthy {_format_interval(first, second)} ago:"
+        )
         return Verdict(Decision.WAIT, (reason, *earlier.reasons), later.evidence)
     before, after = earlier.evidence, later.evidence
     reasons = []
@@ -342,7 +359,7 @@ def steady(
         )
     if second.at - first.at < 0.9 * policy.stabilisation_seconds:
         reasons.append(
-            f"The cluster has been observed for only {_seconds(first, second)} "
+            f"The cluster has been observed for only {_format_interval(first, second)} "
             f"({policy.stabilisation_seconds:g} s required), so another poll is needed."
         )
     if reasons:
@@ -351,8 +368,8 @@ def steady(
 
 
 def with_copies(verdict: Verdict, copies: Comparison) -> Verdict:
-    """Add a comparison to the verdict *proceed*: *abort* if the copies differ, and *wait* if that
-    cannot be told now."""
+    """Amend a *proceed* verdict with a comparison of the members' data. It becomes *abort* if the
+    copies differ, and *wait* if they can't be compared right now."""
     if copies.allows:
         return replace(verdict, reasons=(*verdict.reasons, copies.sentence), copies=copies)
     decision = Decision.ABORT if copies.agreement is Agreement.DIFFER else Decision.WAIT
@@ -367,7 +384,9 @@ def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> Healt
         term=health.term,
         leader=health.leader.address if health.leader else None,
         voters=tuple(sorted(node.address for node in voters)),
-        learners=tuple(sorted(n.address for n in observation.nodes if n.role is RaftRole.LEARNER)),
+        learners=tuple(
+            sorted(node.address for node in observation.nodes if node.role is RaftRole.LEARNER)
+        ),
         quorum=0 if observation.declared else quorum(len(voters)),
         healthy=tuple(sorted(node.address for node in health.healthy)),
         unhealthy=tuple(sorted(health.complaints)),
@@ -386,55 +405,61 @@ def _judge(
     policy: Policy,
     contract: LimitedContract,
 ) -> tuple[Decision, tuple[str, ...]]:
+    """Return the decision and its reasons, based on alarms, the voters and the member list.
+
+    Problems with the member list normally take precedence, because the voter count depends on it.
+    """
     if not observation.nodes:
         text = (
             "No nodes were found for this service. Check that its tasks are running, then try "
             "again."
         )
         return Decision.ABORT, (text,)
-    if stops := (*observation.unsupported, *alarms(observation)):
-        return Decision.ABORT, stops
-    decision, reasons = _judge_voters(observation, health, policy)
+    if blockers := (*observation.unsupported, *alarms(observation)):
+        return Decision.ABORT, blockers
+    decision, reasons = _assess_voters(observation, health, policy)
     problems = membership_problems(observation, policy, contract)
     if not problems:
-        waits = decision is Decision.PROCEED and observation.incomplete
-        return (Decision.WAIT, observation.incomplete) if waits else (decision, reasons)
+        must_wait = decision is Decision.PROCEED and observation.incomplete
+        return (Decision.WAIT, observation.incomplete) if must_wait else (decision, reasons)
     if decision is Decision.ABORT and observation.membership is MemberListSource.CONFIRMED:
-        return decision, (*reasons, *problems)  # this much is known, whatever else is inconsistent
+        return decision, (*reasons, *problems)  # certain, despite the other problems
     waiting_helps = not never_confirmable(observation, health, policy)
     return Decision.WAIT if waiting_helps else Decision.ABORT, problems
 
 
-def _judge_voters(
+def _assess_voters(
     observation: ClusterObservation, health: ClusterHealth, policy: Policy
 ) -> tuple[Decision, tuple[str, ...]]:
-    """Judge the number of healthy voters, assuming that the member list is right."""
+    """Decide whether enough voters are healthy, assuming that the member list is right."""
     voters = observation.voters
     if observation.declared:
-        whole = len(health.healthy) >= max(len(voters), observation.desired)
-        return Decision.PROCEED if whole else Decision.WAIT, (readiness_text(observation, health),)
+        all_ready = len(health.healthy) >= max(len(voters), observation.desired)
+        return Decision.PROCEED if all_ready else Decision.WAIT, (
+            readiness_text(observation, health),
+        )
     if not voters:
         return Decision.ABORT, ("The member list has no voters. Restore the cluster first.",)
     if health.leader is None:
-        return _judge_without_leader(observation, health)
+        return _assess_without_leader(observation, health)
     reasons = []
     if len(voters) < policy.minimum_voters:
         count = "1 voter" if len(voters) == 1 else f"{len(voters)} voters"
         reasons.append(
-            f"The cluster has {count} ({comma_list(n.address for n in voters)}), but "
+            f"The cluster has {count} ({comma_list(node.address for node in voters)}), but "
             f"raft.minimum_voters is {policy.minimum_voters}. Add voters, then try again."
         )
     tolerance = health.tolerance(len(voters))
     if tolerance >= policy.tolerance and not reasons:
-        healthy = _healthy_text(voters, health, tolerance, policy)
+        summary = _describe_healthy_cluster(voters, health, tolerance, policy)
         inferred = observation.membership is MemberListSource.INFERRED
-        return Decision.PROCEED, (healthy, _PIECED_TOGETHER) if inferred else (healthy,)
+        return Decision.PROCEED, (summary, _INFERRED_LIST_WARNING) if inferred else (summary,)
     if tolerance < policy.tolerance and (health.complaints or not reasons):
-        changing = _membership_change_text(observation, health.leader, policy)
+        membership_change = _explain_membership_change(observation, health.leader, policy)
         shortage = (
-            changing
-            if changing and tolerance < 0
-            else _shortage_text(voters, health, tolerance, policy)
+            membership_change
+            if membership_change and tolerance < 0
+            else _describe_voter_shortage(voters, health, tolerance, policy)
         )
         if not reasons and _may_recover(voters, policy):
             return Decision.WAIT, (shortage,)
@@ -442,9 +467,10 @@ def _judge_voters(
     return Decision.ABORT, tuple(reasons)
 
 
-def _judge_without_leader(
+def _assess_without_leader(
     observation: ClusterObservation, health: ClusterHealth
 ) -> tuple[Decision, tuple[str, ...]]:
+    """Wait for an election if a quorum of the voters responded, and abort otherwise."""
     voters = observation.voters
     unreachable = [node.address for node in voters if node.report is None]
     if len(voters) - len(unreachable) >= quorum(len(voters)):
@@ -465,54 +491,59 @@ def _may_recover(voters: Sequence[Node], policy: Policy) -> bool:
     return answering - quorum(len(voters)) >= policy.tolerance
 
 
-def _membership_change_text(observation: ClusterObservation, leader: Node, policy: Policy) -> str:
-    """Explain voters that count as unhealthy only because their member lists differ. A poll reads
-    the nodes and the member list separately, so a promotion in between affects all of them.
-    Empty unless a majority of every reported list is otherwise healthy."""
+def _explain_membership_change(
+    observation: ClusterObservation, leader: Node, policy: Policy
+) -> str:
+    """Explain voters that count as unhealthy only because their member lists differ.
+
+    A poll reads the nodes and the member list separately, so a promotion in between affects all of
+    them. Returns an empty string unless a majority of every reported list is otherwise healthy.
+    """
     voters = observation.voters
 
     def other_complaint(node: Node) -> str:
         report = node.report and replace(node.report, voters=None, learns=False)
         return complaint(replace(node, report=report), leader, voters, policy)
 
-    working = {node.raft_id for node in observation.nodes if not other_complaint(node)}
-    reported = [node.report.voters for node in voters if node.report and node.report.voters]
-    listed = frozenset(node.raft_id for node in voters)
-    if any(len(working & ids) < quorum(len(ids)) for ids in (listed, *reported)):
+    working_ids = {node.raft_id for node in observation.nodes if not other_complaint(node)}
+    reported_lists = [node.report.voters for node in voters if node.report and node.report.voters]
+    listed_ids = frozenset(node.raft_id for node in voters)
+    if any(len(working_ids & ids) < quorum(len(ids)) for ids in (listed_ids, *reported_lists)):
         return ""
-    others = (f" {node.address} {why}." for node in voters if (why := other_complaint(node)))
+    complaints = (f" {node.address} {why}." for node in voters if (why := other_complaint(node)))
     return (
-        f"{len(working & listed)} of {len(voters)} voters are in sync with the leader, but the "
-        f"member lists differ, which is normal briefly during a membership change.{''.join(others)}"
+        f"{len(working_ids & listed_ids)} of {len(voters)} voters are in sync with the leader, but the "
+        f"member lists differ, which is normal briefly during a membership change.{''.join(complaints)}"
     )
 
 
-def _shortage_text(
+def _describe_voter_shortage(
     voters: Sequence[Node], health: ClusterHealth, tolerance: int, policy: Policy
 ) -> str:
+    """Explain why the failure tolerance is lower than the policy requires."""
     total = len(voters)
     required = f"(raft.tolerance is {policy.tolerance})"
-    seen = (
+    consequence = (
         f"the cluster can tolerate {counted(tolerance, 'failure')}"
         if tolerance >= 0
         else "the quorum is lost"
     )
     if not health.complaints:
-        return f"All {total} voters are healthy, but {seen} {required}. Add voters, then try again."
+        return f"All {total} voters are healthy, but {consequence} {required}. Add voters, then try again."
     unreachable = [node.address for node in voters if node.report is None]
     if len(unreachable) == len(health.complaints):
-        them = "it" if len(unreachable) == 1 else "them"
+        pronoun = "it" if len(unreachable) == 1 else "them"
         return (
             f"{len(unreachable)} of {total} voters did not respond ({comma_list(unreachable)}), so "
-            f"{seen} {required}. Restore {them}, then try again."
+            f"{consequence} {required}. Restore {pronoun}, then try again."
         )
     complaints = "; ".join(f"{address} {text}" for address, text in health.complaints.items())
     unhealthy = len(health.complaints)
-    be = "is" if unhealthy == 1 else "are"
-    return f"{unhealthy} of {total} voters {be} unhealthy ({complaints}), so {seen} {required}."
+    verb = "is" if unhealthy == 1 else "are"
+    return f"{unhealthy} of {total} voters {verb} unhealthy ({complaints}), so {consequence} {required}."
 
 
-def _healthy_text(
+def _describe_healthy_cluster(
     voters: Sequence[Node], health: ClusterHealth, tolerance: int, policy: Policy
 ) -> str:
     leader = health.leader.address if health.leader else "none"
@@ -523,46 +554,46 @@ def _healthy_text(
     )
 
 
-def _seconds(first: ClusterObservation, second: ClusterObservation) -> str:
+def _format_interval(first: ClusterObservation, second: ClusterObservation) -> str:
     return f"{second.at - first.at:.1f} s"
 
 
 def termination_guard(observation: ClusterObservation, stopping: Colour, policy: Policy) -> Verdict:
-    """Judge whether every task of the colour ``stopping`` may stop now: *proceed* only if the
-    quorum and the required tolerance remain.
+    """Decide whether every task of the colour ``stopping`` may stop now. The verdict is *proceed*
+    only if the quorum and the required tolerance would remain.
 
-    The member of a stopped task stays in the cluster, so the quorum is counted from all present
-    voters. In the evidence only the voters that stay are healthy.
+    A stopped task's member stays in the member list, so the quorum is based on all current voters.
+    The evidence lists only the remaining voters as healthy.
     """
     health = health_of(observation, policy)
     evidence = evidence_of(observation, health)
     problems = membership_problems(observation, policy)
     if not observation.nodes:
         return Verdict(Decision.ABORT, ("No nodes were found for this service.",), evidence)
-    if stops := (*observation.unsupported, *alarms(observation)):
-        return Verdict(Decision.ABORT, stops, evidence)
+    if blockers := (*observation.unsupported, *alarms(observation)):
+        return Verdict(Decision.ABORT, blockers, evidence)
     if problems or health.leader is None:
         return Verdict(Decision.WAIT, problems or (health.why_leaderless,), evidence)
     voters = observation.voters
-    going = (stopping, Colour.NONE)  # nodes of neither colour may stop at any time
-    staying = [node for node in health.healthy if node.colour not in going and node.task]
+    stopping_colours = (stopping, Colour.NONE)  # nodes of neither colour may stop at any time
+    staying = [node for node in health.healthy if node.colour not in stopping_colours and node.task]
     tolerance = len(staying) - quorum(len(voters))
     evidence = replace(
         evidence, healthy=tuple(node.address for node in staying), tolerance=tolerance
     )
-    where = (
+    effect = (
         f"Stopping {stopping} would leave {len(staying)} of {len(voters)} voters healthy "
         f"({comma_list(evidence.healthy)}; {evidence.quorum} required)"
     )
     reasons = []
     if tolerance < 0:
         reasons.append(
-            f"{where}, so the quorum would be lost. Keep the {stopping} tasks running until the "
+            f"{effect}, so the quorum would be lost. Keep the {stopping} tasks running until the "
             "handover has finished."
         )
     elif tolerance < policy.tolerance:
         reasons.append(
-            f"{where}. The cluster could then tolerate {counted(tolerance, 'failure')}, but "
+            f"{effect}. The cluster could then tolerate {counted(tolerance, 'failure')}, but "
             f"raft.tolerance is {policy.tolerance}."
         )
     if len(staying) < policy.minimum_voters:
@@ -576,11 +607,11 @@ def termination_guard(observation: ClusterObservation, stopping: Colour, policy:
         )
     if reasons:
         return Verdict(Decision.ABORT, tuple(reasons), evidence)
-    well = (
-        f"{where}. The leader is {health.leader.address} and the cluster could tolerate "
+    safe_reason = (
+        f"{effect}. The leader is {health.leader.address} and the cluster could tolerate "
         f"{counted(tolerance, 'failure')}, so it is safe to stop {stopping}."
     )
-    return Verdict(Decision.PROCEED, (well,), evidence)
+    return Verdict(Decision.PROCEED, (safe_reason,), evidence)
 
 
 def is_limited(node: Node) -> bool:
@@ -594,11 +625,12 @@ def limited_nodes(observation: ClusterObservation) -> tuple[str, ...]:
 
 
 def fully_capable(observation: ClusterObservation) -> frozenset[str]:
-    """Addresses of the nodes that can remove a member and transfer leadership while they lead.
+    """Return the addresses of the nodes that, as leader, can remove members and transfer
+    leadership.
 
-    All tasks of one task set run one image. So an unreachable node counts as limited if another
-    node of its colour is. If none is, it counts as fully capable. That is safe, because a node
-    votes and leads only after it has answered; and without it no first node could ever be admitted.
+    All tasks of a task set run the same image, so an unreachable node counts as limited if another
+    node of its colour is. Otherwise it counts as fully capable, or the first node could never be
+    admitted. That's safe, because a node only votes or leads after it has responded.
     """
     limited_colours = {node.colour for node in observation.nodes if is_limited(node)}
     return frozenset(
@@ -611,12 +643,12 @@ def fully_capable(observation: ClusterObservation) -> frozenset[str]:
 def explain_missing_list(
     observation: ClusterObservation, contract: LimitedContract
 ) -> tuple[str, str]:
-    """Why limited nodes make the member list unreliable, and what the operator can do about it."""
+    """Return why limited nodes make the member list unreliable, and the advice for the operator."""
     nodes = limited_nodes(observation)
-    speak = "uses" if len(nodes) == 1 else "use"
+    verb = "uses" if len(nodes) == 1 else "use"
     missing = f"({', '.join(contract.lacks)} missing)"
     return (
-        f"{and_list(nodes)} {speak} {contract.name}, which does not return the member list "
+        f"{and_list(nodes)} {verb} {contract.name}, which does not return the member list "
         f"{missing}. The list is inferred and cannot be verified.",
         "First deploy a version that returns the member list, with raft.allow_inferred set for "
         f"that deployment only. See {contract.page}.",

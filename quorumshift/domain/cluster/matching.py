@@ -1,14 +1,14 @@
 """Matches ECS tasks with Raft members, and builds one observation from both.
 
-A node that answers reports which member it is, and that counts. An unreachable task is taken for
-the member that is listed at its address, unless the task is younger than the member. A member that
-is listed at the address of another node becomes a node of its own, without a task. Inconsistencies
-go into ``unknown``, and nothing is changed while there are any.
+A node that responds is matched by the member ID that it reports. An unreachable task is assumed to
+be the member that is listed at its address, unless the task is younger than the member. A member
+that is listed at another node's address becomes a separate node, without a task. Inconsistencies go
+into the observation's ``unknown`` field, and block all changes.
 
-A member that answers and is no task of the service runs elsewhere, and is not ours to remove. A
-learner of that sort, such as a read replica, is left out, unless it takes the learner slot that our
-next voter needs. If it votes, or takes that slot, nothing is changed. A learner that is labelled as
-a read replica need not answer.
+A member that responds but isn't one of the service's tasks is *external*, and quorumshift must not
+remove it. An external learner, such as a read replica, is left out of the nodes. All changes are
+blocked if an external member votes, or takes the learner slot that the next voter needs. A learner
+that is labelled as a read replica counts as external even if it doesn't respond.
 """
 
 from __future__ import annotations
@@ -55,41 +55,47 @@ def combine(
     replacement: Replacement | None = None,
     learners_in_all: int | None = None,
 ) -> ClusterObservation:
-    """Combine the replies of ECS and Raft into one observation.
+    """Combine the responses of ECS and Raft into one observation.
 
-    ``stopping``: addresses of tasks that are being stopped and still run; they are not among
-    ``tasks``. ``learners_in_all``: see ``Capabilities``.
+    ``stopping`` has the addresses of tasks that are being stopped but still run, which aren't among
+    ``tasks``. ``learners_in_all`` is the server's limit on learners, if known.
 
-    Every task and every listed member appears in exactly one node, except learners that run
-    elsewhere, and no two nodes have the same address. From the report of a non-member only
-    ``connections`` is kept: its users may stay after its vote has gone.
+    Every task and every listed member appears in exactly one node, except external learners, and no
+    two nodes have the same address. Only ``connections`` is kept from a non-member's report,
+    because its users may stay connected after its vote has gone.
     """
-    everybody = tuple(tasks)
-    by_address = {task.address: task for task in everybody}
+    all_tasks = tuple(tasks)
+    task_at = {task.address: task for task in all_tasks}
     members = {member.raft_id: member for member in view.members}
-    successors = {task.address for task in everybody if task.successor}
-    places = _places(members, view.reports.items(), successors)
-    at_place = {place: members[raft_id] for raft_id, place in places.items()}
-    ours = by_address.keys() | set(stopping)
-    labelled = {place for place, member in at_place.items() if member.replica}
-    not_ours = sorted((at_place.keys() & view.reports.keys() | labelled) - ours)
-    replicas = [at for at in not_ours if at_place[at].role is RaftRole.LEARNER]
+    reused_addresses = {task.address for task in all_tasks if task.successor}
+    address_by_id = _assign_member_addresses(members, view.reports.items(), reused_addresses)
+    member_at = {address: members[raft_id] for raft_id, address in address_by_id.items()}
+    task_addresses = task_at.keys() | set(stopping)
+    labelled_replicas = {address for address, member in member_at.items() if member.replica}
+    external = sorted((member_at.keys() & view.reports.keys() | labelled_replicas) - task_addresses)
+    replicas = [address for address in external if member_at[address].role is RaftRole.LEARNER]
     for address in replicas:
-        del at_place[address]
-    # While the membership is unknown, one of these may be a voter.
+        del member_at[address]
+    # While the membership is unknown, a stopping task may be a voter.
     unlisted = set() if members else set(stopping)
     nodes = [
-        _node(place, by_address.get(place), at_place.get(place), view, place in stopping)
-        for place in sorted(by_address.keys() | at_place.keys() | unlisted)
+        _build_node(
+            address, task_at.get(address), member_at.get(address), view, address in stopping
+        )
+        for address in sorted(task_at.keys() | member_at.keys() | unlisted)
     ]
     contradictions = (
-        *(_NOT_OUR_VOTER.format(at) for at in not_ours if at in at_place),
-        *(_REPLICA_AS_TASK.format(at) for at in places.values() if at in labelled & ours),
-        *_learner_slots_taken(replicas, learners_in_all),
-        *_members_at_one_address(view),
-        *_members_elsewhere(view),
-        *_tasks_at_one_address(everybody),
-        *_nodes_of_unclear_clusters(nodes),
+        *(_NOT_OUR_VOTER.format(address) for address in external if address in member_at),
+        *(
+            _REPLICA_AS_TASK.format(address)
+            for address in address_by_id.values()
+            if address in labelled_replicas & task_addresses
+        ),
+        *_check_learner_slots(replicas, learners_in_all),
+        *_check_duplicate_member_addresses(view),
+        *_check_reported_member_ids(view),
+        *_check_duplicate_task_addresses(all_tasks),
+        *_check_cluster_identity(nodes),
     )
     return ClusterObservation(
         at=at,
@@ -106,19 +112,21 @@ def combine(
     )
 
 
-def _learner_slots_taken(replicas: Sequence[str], in_all: int | None) -> list[str]:
-    """Why no task could get a vote, if learners that run elsewhere take every learner slot."""
-    if in_all is None or len(replicas) < in_all:
+def _check_learner_slots(replicas: Sequence[str], learner_limit: int | None) -> list[str]:
+    """Report a problem if external learners take every learner slot, so that no task can join."""
+    if learner_limit is None or len(replicas) < learner_limit:
         return []
-    does, them = ("is a learner", "it") if len(replicas) == 1 else ("are learners", "them")
+    verb_phrase, pronoun = (
+        ("is a learner", "it") if len(replicas) == 1 else ("are learners", "them")
+    )
     return [
-        f"{and_list(replicas)} {does} outside this service, and the server's learner limit is "
-        f"{in_all}, so no new task can join to replace a failed voter. Remove {them} from the "
+        f"{and_list(replicas)} {verb_phrase} outside this service, and the server's learner limit is "
+        f"{learner_limit}, so no new task can join to replace a failed voter. Remove {pronoun} from the "
         'member list, or see "Which clusters fit" in docs/reference/guarantees.md.'
     ]
 
 
-def _node(
+def _build_node(
     address: str, task: Task | None, member: RaftMember | None, view: RaftView, stopping: bool
 ) -> Node:
     report = view.reports.get(address)
@@ -142,76 +150,85 @@ def _node(
     )
 
 
-def _places(
+def _assign_member_addresses(
     members: dict[str, RaftMember],
     reports: Iterable[tuple[str, MemberStatus]],
-    successors: Collection[str],
+    reused_addresses: Collection[str],
 ) -> dict[str, str]:
-    """Raft id → the address of the member's node. All addresses are different. ``successors``:
-    addresses whose unreachable voters are gone."""
-    reported = {address: report.raft_id for address, report in sorted(reports)}
-    places = {}
+    """Map each member's Raft ID to a unique node address.
+
+    A member gets the address at which it responded. An unreachable member gets its listed address,
+    with its ID appended if that address may belong to another node. A new task runs at each of the
+    ``reused_addresses``, so an unreachable voter that is listed there has stopped.
+    """
+    id_by_address = {address: report.raft_id for address, report in sorted(reports)}
+    address_by_id = {}
     for raft_id, member in members.items():
-        claims = [address for address, own in reported.items() if own == raft_id]
-        if claims:
-            places[raft_id] = member.address if member.address in claims else claims[0]
-    unreachable = [member for member in members.values() if member.raft_id not in places]
+        claiming_addresses = [
+            address for address, reported_id in id_by_address.items() if reported_id == raft_id
+        ]
+        if claiming_addresses:
+            address_by_id[raft_id] = (
+                member.address if member.address in claiming_addresses else claiming_addresses[0]
+            )
+    unreachable = [member for member in members.values() if member.raft_id not in address_by_id]
     for member in unreachable:
-        alone = sum(other.address == member.address for other in unreachable) == 1
-        gone = member.role is RaftRole.VOTER and member.address in successors
-        free = alone and not gone and member.address not in reported
+        is_unique = sum(other.address == member.address for other in unreachable) == 1
+        was_replaced = member.role is RaftRole.VOTER and member.address in reused_addresses
+        keeps_address = is_unique and not was_replaced and member.address not in id_by_address
         label = f"{member.address} (member {member.raft_id})"
-        places[member.raft_id] = member.address if free else label
-    return places
+        address_by_id[member.raft_id] = member.address if keeps_address else label
+    return address_by_id
 
 
-def _members_at_one_address(view: RaftView) -> list[str]:
-    listed: dict[str, list[str]] = {}
+def _check_duplicate_member_addresses(view: RaftView) -> list[str]:
+    ids_by_address: dict[str, list[str]] = {}
     for member in view.members:
-        listed.setdefault(member.address, []).append(member.raft_id)
+        ids_by_address.setdefault(member.address, []).append(member.raft_id)
     return [
         f"Members {and_list(ids)} have the same address, {address}. Check which member is running "
         "there, and remove the others from the member list."
-        for address, ids in sorted(listed.items())
+        for address, ids in sorted(ids_by_address.items())
         if len(ids) > 1
     ]
 
 
-def _members_elsewhere(view: RaftView) -> list[str]:
-    """Members that answer at several addresses, or at another one than the list has."""
-    found = []
+def _check_reported_member_ids(view: RaftView) -> list[str]:
+    """Report each member that responds at several addresses, or not at its listed address."""
+    problems = []
     for member in view.members:
-        claims = sorted(
-            at for at, reported in view.reports.items() if reported.raft_id == member.raft_id
+        addresses = sorted(
+            address for address, report in view.reports.items() if report.raft_id == member.raft_id
         )
-        if len(claims) > 1:
-            found.append(
-                f"{and_list(claims)} report the same member ID, {member.raft_id}. Check which node "
+        if len(addresses) > 1:
+            problems.append(
+                f"{and_list(addresses)} report the same member ID, {member.raft_id}. Check which node "
                 "is the real member, and stop the others."
             )
-        elif claims and claims[0] != member.address:
-            found.append(
-                f"{claims[0]} reports member ID {member.raft_id}, but that member is listed at "
+        elif addresses and addresses[0] != member.address:
+            problems.append(
+                f"{addresses[0]} reports member ID {member.raft_id}, but that member is listed at "
                 f"{member.address}, so its peers connect to the wrong address. Correct the address "
                 "in the member list, or replace the task."
             )
-    return found
+    return problems
 
 
-def _tasks_at_one_address(tasks: Sequence[Task]) -> list[str]:
-    shared: dict[str, list[str]] = {}
+def _check_duplicate_task_addresses(tasks: Sequence[Task]) -> list[str]:
+    arns_by_address: dict[str, list[str]] = {}
     for task in tasks:
-        shared.setdefault(task.address, []).append(task.arn)
+        arns_by_address.setdefault(task.address, []).append(task.arn)
     return [
         f"Tasks {and_list(arns)} share the address {address}, so quorumshift cannot tell them "
         "apart. Use the awsvpc network mode to give each task its own address."
-        for address, arns in sorted(shared.items())
+        for address, arns in sorted(arns_by_address.items())
         if len(arns) > 1
     ]
 
 
-def _nodes_of_unclear_clusters(nodes: Sequence[Node]) -> list[str]:
-    """Nodes of another cluster that are not green: that cluster may be the service's own."""
+def _check_cluster_identity(nodes: Sequence[Node]) -> list[str]:
+    """Report the nodes that belong to another cluster and aren't green. These nodes aren't new, so
+    theirs may be the service's real cluster."""
     return [
         f"{node.address} {node.other_cluster}. Cannot determine which cluster belongs to this "
         "service."
@@ -221,22 +238,21 @@ def _nodes_of_unclear_clusters(nodes: Sequence[Node]) -> list[str]:
 
 
 def wait_after_scale_in(
-    seen: ClusterObservation, scaled_in: float | None, policy: Policy
+    cluster: ClusterObservation, scaled_in: float | None, policy: Policy
 ) -> ClusterObservation:
-    """Return ``seen``, with no more desired voters than vote now if the service was scaled in
-    recently.
+    """Cap the desired voters at the current number if the service was scaled in recently.
 
     This keeps a service that scales in and out repeatedly from changing its membership each time.
     If the additional tasks are soon unwanted again, ECS can stop them at once, and no vote has
     moved.
 
-    ``scaled_in``: see ``ports.Roster``. Removals never wait. Nor do the voters that the policy
-    requires, or the successor of a node that the operator replaces.
+    ``scaled_in`` is the time of the last scale-in, in epoch seconds. The cap never delays removals,
+    the voters that the policy requires, or the successor of a node that the operator is replacing.
     """
-    if scaled_in is None or seen.at - scaled_in >= CALM_SECONDS or seen.replacement:
-        return seen
+    if scaled_in is None or cluster.at - scaled_in >= CALM_SECONDS or cluster.replacement:
+        return cluster
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
-    voters = max(len(seen.voters), required)
-    if voters >= seen.desired_voters:
-        return seen
-    return replace(seen, wanted_voters=voters, more_votes_at=scaled_in + CALM_SECONDS)
+    voters = max(len(cluster.voters), required)
+    if voters >= cluster.desired_voters:
+        return cluster
+    return replace(cluster, wanted_voters=voters, more_votes_at=scaled_in + CALM_SECONDS)

@@ -62,7 +62,8 @@ class NodeCapabilities(StrEnum):
     LIMITED = "limited"
 
 
-def _capabilities(joins_only: object) -> NodeCapabilities:
+def _parse_legacy_capabilities(joins_only: object) -> NodeCapabilities:
+    """Convert the ``joinsOnly`` flag that earlier releases stored."""
     return NodeCapabilities.FULL if joins_only is False else NodeCapabilities.LIMITED
 
 
@@ -75,19 +76,20 @@ class MemberStatus:
     term: int
     """The Raft term that it is in."""
     leader: str | None
-    """The Raft id of the leader that it follows; ``None``: it knows none."""
+    """The Raft id of the leader that it follows, or ``None`` if it knows of no leader."""
     last_index: int
     """The last entry in its log."""
     applied_index: int
     """The last entry that it has applied."""
     voters: frozenset[str] | None = None
-    """The Raft ids of the voters, as it knows them; ``None``: the service cannot report it."""
+    """The Raft ids of the voters that it knows, or ``None`` if the server can't report them."""
     capabilities: NodeCapabilities = field(
-        default=NodeCapabilities.FULL, metadata=once_stored_as("joinsOnly", _capabilities)
+        default=NodeCapabilities.FULL,
+        metadata=once_stored_as("joinsOnly", _parse_legacy_capabilities),
     )
     """What it can do while it leads."""
     connections: int | None = None
-    """How many users are connected to it; ``None``: it does not report it."""
+    """The number of connected users, or ``None`` if the server doesn't report it."""
     alarms: tuple[str, ...] = ()
     """Why its cluster refuses writes, or what else is wrong; each with what to do about it."""
     learns: bool = False
@@ -100,22 +102,22 @@ class MemberStatus:
     cannot_leave: bool = False
     """Whether other nodes should go first, for example because only this one has some data."""
     cluster: str = ""
-    """The id of its cluster; empty: the server has none."""
+    """The id of its cluster, or an empty string if the server has no cluster ids."""
     damaged: tuple[str, ...] = ()
-    """The Raft ids of the members whose copy is damaged, by an alarm of the server itself."""
+    """The Raft ids of the members whose data is corrupt, according to the server's own alarm."""
     no_space_reason: str = field(default="", metadata=stored_as("noRoom"))
     """Why it has no room for its copy of the data, as the rest of a sentence that begins with its
     address."""
     needed: str = ""
-    """Why it must not stop now, by its own word, as the rest of such a sentence."""
+    """Why the server reports that this node must not stop now, worded to follow its address."""
     undrained: str = ""
-    """The same, if a drain would mend that."""
+    """Why the node must not stop until it has been drained, worded to follow its address."""
     loses_data: bool = False
     """Whether stopping it could delete the only copy of some data, even if it has a volume."""
     data_places: tuple[int, ...] = ()
     """A checksum of each data directory's place on its volume, if the server reports them."""
     must_keep_places: bool = False
-    """Whether it has unreplicated data there, which its replacement is expected to find."""
+    """Whether its data directories hold unreplicated data, which its replacement must find."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,15 +127,15 @@ class RaftMember:
     raft_id: str
     """The member's Raft id."""
     address: str
-    """Where the other members expect it. If the membership is managed, it must be the task's
-    address also while the node does not answer. Otherwise the task is taken for a non-member."""
+    """The address at which the other members expect it. With managed membership, this must be the
+    task's address even while the node doesn't respond, or the task is treated as a non-member."""
     role: RaftRole = field(metadata=stored_as("standing"))
     """Whether it is a learner or a voter."""
     replica: bool = False
     """Whether it is a learner that is labelled as a read replica."""
 
     def why_not_located(self) -> str:
-        """The warning for a member that is listed by a host name, and is unreachable."""
+        """Return the warning for an unreachable member that is listed by a host name."""
         return (
             f"Member {self.raft_id} did not respond. It is listed at {self.address[:160]!r}, which "
             "is not an IP address, so quorumshift cannot check whether its task has stopped. "
@@ -163,8 +165,8 @@ class RaftView:
     incomplete: tuple[str, ...] = ()
     """Why no healthy node can be spared yet, a sentence each: further Raft groups lack replicas."""
     warnings: Mapping[str, str] = field(default_factory=dict)
-    """Risky settings of the running servers → what to do. ``doctor``, ``plan`` and ``raft check``
-    show them, and they stop nothing."""
+    """The advice for each risky setting of the running servers. ``doctor``, ``plan`` and ``raft
+    check`` show these warnings, which never block anything."""
     data: Mapping[str, NodeData] = field(default_factory=dict)
     """What each address reports about its files, for ``data_loss.protect_data``."""
 
@@ -182,20 +184,20 @@ class Task:
     ready: bool
     """Whether it runs and passes its health check, if it has one."""
     locked_until: float | None = None
-    """When its ECS task protection expires; ``None``: it is not protected."""
+    """When its ECS task protection expires, or ``None`` if it isn't protected."""
     foreign_until: float | None = None
-    """When protection that is not ours expires; ``None``: there is none (see ``lock_record``)."""
+    """When protection set outside quorumshift expires, if there is any (see ``lock_record``)."""
     zone: str = ""
-    """Its availability zone; empty: not known."""
+    """Its availability zone, if known."""
     spot: bool = False
     """Whether it runs on Fargate Spot, so that AWS may take it back."""
     leaving: bool = False
-    """Whether the operator replaces it, and its vote may go now."""
+    """Whether the operator is replacing it, and its vote may now be removed."""
     successor: bool = False
     """Whether it reuses the address of a stopped task, and has never been locked. Between
     deployments every voter is locked, so an unreachable voter at this address is not this task."""
     instance: str = ""
-    """The id of its container instance; empty: it runs on Fargate."""
+    """The id of its container instance, or an empty string on Fargate."""
     healthy: tuple[str, ...] = ()
     """The names of its containers that pass their health check."""
     containers: tuple[str, ...] = ()
@@ -208,7 +210,10 @@ class Task:
     """Its storage and its replacement's, if they're known. A revert counts as no change."""
 
     def explain_data_move(self, reported: tuple[str, ...] = ()) -> str:
-        """See ``StorageChange.explain_move``."""
+        """Return why the task's replacement may not find its data, or an empty string.
+
+        ``reported`` lists the data directories that the running server says it uses.
+        """
         return self.storage_change.explain_move(reported) if self.storage_change else ""
 
 
@@ -225,34 +230,33 @@ class Node:
     role: RaftRole = field(metadata=stored_as("standing"))
     """Its role in the Raft cluster."""
     task: str | None = None
-    """The ARN of its task; ``None``: the task has stopped."""
+    """The ARN of its task, or ``None`` if the task has stopped."""
     ready: bool = False
     """Whether its task runs and passes its health check."""
     locked_until: float | None = None
-    """When its task's ECS protection expires, in epoch seconds; ``None``: it is not protected."""
+    """When its task's ECS protection expires, in epoch seconds, or ``None`` if it has none."""
     raft_id: str | None = None
-    """Its Raft id; ``None``: it is no member."""
+    """Its Raft id, or ``None`` if it isn't a member."""
     report: MemberStatus | None = None
-    """What it reports about itself; ``None``: it did not answer in time, or is no member."""
+    """The status that it reports, or ``None`` if it didn't respond in time or isn't a member."""
     connections: int | None = None
-    """How many users are connected to it, member or not; ``None``: it does not report it."""
+    """The number of connected users, even for a non-member, or ``None`` if it isn't reported."""
     foreign_until: float | None = None
-    """When its task's protection by somebody else expires, in epoch seconds; ``None``: there is
-    none."""
+    """When task protection set outside quorumshift expires, in epoch seconds, if there is any."""
     other_cluster: str = ""
     """If it answers for another cluster: what it did and what to do about it, as the rest of a
     sentence that begins with its address."""
     zone: str = ""
-    """Its task's availability zone; empty: not known."""
+    """Its task's availability zone, or an empty string if that isn't known."""
     spot: bool = False
     """Whether its task runs on Fargate Spot."""
     leaving: bool = False
-    """Whether the operator replaces it, so that it should not vote any more."""
+    """Whether the operator is replacing it, so that it should no longer vote."""
     stopping: bool = False
     """Whether AWS has begun to stop its task, as at a Spot interruption. It may still answer for
     two minutes at most, and counts as a member without a task."""
     instance: str = ""
-    """The id of its task's container instance; empty: it has none."""
+    """The id of its task's container instance, or an empty string if it has none."""
 
     @property
     def knows_leader(self) -> bool:
@@ -277,7 +281,7 @@ class Replacement:
     task: str
     """The id of its task: the last part of the ARN."""
     tasks: int
-    """How many tasks the service wants afterwards. Until then it wants one more."""
+    """The service's desired count after the replacement. Until then, the count is one higher."""
     since: float
     """When it began, in epoch seconds."""
 
@@ -291,7 +295,7 @@ class ClusterObservation:
     nodes: tuple[Node, ...]
     """Every task and every member, except :attr:`read_replicas`."""
     desired: int
-    """How many tasks the service wants. ECS protects at most as many tasks at once."""
+    """The service's desired count, which is also the most tasks that ECS protects at once."""
     membership: MemberListSource
     """How the member list was obtained."""
     unknown: tuple[str, ...] = ()
@@ -299,25 +303,25 @@ class ClusterObservation:
     unsupported: tuple[str, ...] = field(default=(), metadata=stored_as("unworkable"))
     """Why no change can be made or checked, however long one waits, a sentence each."""
     wanted_voters: int | None = None
-    """How many of the tasks should vote; ``None``: all that the service wants."""
+    """How many of the tasks should vote, or ``None`` for the whole desired count."""
     replacement: Replacement | None = None
-    """The node that the operator replaces; ``None``: none."""
+    """The node that the operator is replacing, if any."""
     read_replicas: tuple[str, ...] = ()
-    """Addresses of the learners that are no tasks of the service, and answer or are labelled. They
-    are left alone, and not among the nodes."""
+    """The addresses of learners outside the service that respond or are labelled as read replicas.
+    They are left alone, and aren't among the nodes."""
     more_votes_at: float | None = None
-    """When more tasks may get votes, in epoch seconds; ``None``: none waits for that (see
-    ``matching.wait_after_scale_in``)."""
+    """When the delay on new voters after a scale-in ends, in epoch seconds, or ``None`` if no task
+    is waiting for that."""
     unreadable: tuple[str, ...] = ()
-    """The tags of quorumshift whose values cannot be read, each with its place."""
+    """The quorumshift tags whose values can't be parsed, each with its location."""
     incomplete: tuple[str, ...] = ()
-    """See ``RaftView.incomplete``."""
+    """Why no healthy node can be spared yet, a sentence each: other Raft groups lack replicas."""
     warnings: Mapping[str, str] = field(default_factory=dict)
-    """See ``RaftView.warnings``."""
+    """The advice for each risky setting of the running servers. Warnings never block anything."""
 
     @property
     def membership_unknown(self) -> bool:
-        """Whether it is not known who votes now."""
+        """Whether the member list is missing, or comes from a single node and so may be stale."""
         return self.membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN)
 
     @property
@@ -335,12 +339,12 @@ class ClusterObservation:
 
     @property
     def declared(self) -> bool:
-        """Whether only the nodes' readiness is known, and no quorum."""
+        """Whether this is a declared server, which reports its nodes' readiness but no quorum."""
         return self.membership is MemberListSource.DECLARED
 
     @property
     def noun(self) -> str:
-        """What messages call a voter. Nobody knows whether a declared node votes."""
+        """The word for a voter in messages. A declared server doesn't report which nodes vote."""
         return "node" if self.declared else "voter"
 
     @property

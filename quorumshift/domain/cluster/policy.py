@@ -62,11 +62,11 @@ class Policy:
     ``true``."""
 
     def wanted_voters(self, desired: int) -> int | None:
-        """How many of ``desired`` tasks should vote; ``None``: all of them."""
+        """Return how many of ``desired`` tasks should vote, or ``None`` if all of them should."""
         if self.voters == "all":
             return None
         if self.voters == "odd":
-            return (desired - 1) | 1 if desired else 0
+            return (desired - 1) | 1 if desired else 0  # round down to an odd number
         return min(int(self.voters), desired)
 
 
@@ -93,7 +93,7 @@ class Capabilities:
     name: str
     """The server kind, as ``raft.dialect`` names it in ``quorumshift.toml``."""
     learners_at_a_time: int
-    """How many learners the cluster takes at once; 0: a node votes as soon as it is admitted."""
+    """How many learners can catch up at once. If it's 0, a node votes as soon as it's admitted."""
     leadership_transfer: bool
     """Whether leadership can be moved to a chosen voter."""
     removal: bool
@@ -103,24 +103,27 @@ class Capabilities:
     joins_need_every_voter: bool = False
     """Whether it refuses to admit a node while a voter is not connected."""
     learners_in_all: int | None = None
-    """How many learners it takes, however long they stay; ``None``: not known."""
+    """The limit on all learners, including permanent ones, or ``None`` if it isn't known."""
     limited_contract: LimitedContract = field(
         default=UNNAMED_CONTRACT, metadata=also_written_as("firstContract")
     )
-    """The words for messages about nodes that can do less than this."""
+    """The wording for messages about nodes that lack some of these capabilities."""
     automatic_promotion: bool = False
     """Whether the cluster makes new nodes voters by itself, and no setting prevents it. Its
-    adapter lists a non-voter as a voter with a ``Report.complaint``: it will be promoted, even if
+    adapter lists a non-voter as a voter with an ``unhealthy_reason``: it will be promoted, even if
     it dies first."""
     newer_may_lead: bool = True
     """Whether its makers allow leadership to go to a newer version, and back."""
     index_restarts_each_term: bool = False
-    """Whether it counts the entries of each term anew."""
+    """Whether the log index starts again in each term."""
 
 
 class Finding(NamedTuple):
-    """What was seen of one subject of a service. ``fix``: what to do; empty: nothing is wrong.
-    ``unsure``: it may be wrong, and nobody can tell."""
+    """The result of checking one aspect of a service.
+
+    ``seen`` describes what the check observed. ``fix`` is the advice, and is empty if nothing is
+    wrong. ``unsure`` means that there may be a problem, but the check can't tell.
+    """
 
     name: str
     seen: str
@@ -129,5 +132,5 @@ class Finding(NamedTuple):
 
     @property
     def refuses(self) -> bool:
-        """Whether no deployment may start."""
+        """Whether this is a definite problem, so that no deployment may start."""
         return bool(self.fix) and not self.unsure

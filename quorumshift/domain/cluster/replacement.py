@@ -27,8 +27,7 @@ from quorumshift.domain.serialization import read_fields
 TAG = "quorumshift:replace"
 """The name of the tags that hold the record (see ``tags``)."""
 LONGEST_SECONDS = 1800.0
-"""How long a replacement may take. Then the service gets its desired count back, and the node
-stays."""
+"""After this time, the service's desired count is restored and the old node stays."""
 
 
 class ReplacementProgress(StrEnum):
@@ -43,53 +42,60 @@ class ReplacementProgress(StrEnum):
     LATE = "late"
 
 
-def record_text(found: Replacement) -> str:
-    """The value of the tag: ``task:0123abcd tasks:3 since:1790000000``."""
-    return f"task:{found.task} tasks:{found.tasks} since:{math.floor(found.since)}"
-
-
-def read_record(text: str | None) -> Replacement | None:
-    """The record in a tag's value; ``None``: it cannot be read."""
-    found = read_fields(text, task=r"\S{1,64}", tasks=r"\d{1,3}", since=r"\d{1,12}")
-    return Replacement(found["task"], int(found["tasks"]), float(found["since"])) if found else None
-
-
-def mark_leaving(tasks: Iterable[Task], found: Replacement | None) -> tuple[Task, ...]:
-    """Return the tasks, with ``leaving`` set on the one that should give up its vote.
-
-    It keeps its vote until as many other tasks are ready as the service wants afterwards.
-    """
-    known = tuple(tasks)
-    if found is None:
-        return known
-    others = [task for task in known if arn_suffix(task.arn) != found.task]
-    ready = sum(task.ready and task.colour is Colour.BLUE for task in others)
-    return tuple(
-        replace(task, leaving=task not in others and ready >= found.tasks) for task in known
+def record_text(replacement: Replacement) -> str:
+    """Return the tag's value, such as ``task:0123abcd tasks:3 since:1790000000``."""
+    return (
+        f"task:{replacement.task} tasks:{replacement.tasks} since:{math.floor(replacement.since)}"
     )
 
 
-def leaving_node(seen: ClusterObservation) -> Node | None:
-    """The node that is replaced; ``None``: none is, or its task has stopped."""
-    found = seen.replacement
-    if found is None:
+def read_record(text: str | None) -> Replacement | None:
+    """Parse the tag's value, or return ``None`` if it's missing or malformed."""
+    fields = read_fields(text, task=r"\S{1,64}", tasks=r"\d{1,3}", since=r"\d{1,12}")
+    return (
+        Replacement(fields["task"], int(fields["tasks"]), float(fields["since"]))
+        if fields
+        else None
+    )
+
+
+def mark_leaving(tasks: Iterable[Task], replacement: Replacement | None) -> tuple[Task, ...]:
+    """Return the tasks, with ``leaving`` set on the replaced task once it may give up its vote.
+
+    That's when enough other blue tasks are ready to meet the service's original desired count.
+    """
+    all_tasks = tuple(tasks)
+    if replacement is None:
+        return all_tasks
+    others = [task for task in all_tasks if arn_suffix(task.arn) != replacement.task]
+    ready_count = sum(task.ready and task.colour is Colour.BLUE for task in others)
+    return tuple(
+        replace(task, leaving=task not in others and ready_count >= replacement.tasks)
+        for task in all_tasks
+    )
+
+
+def leaving_node(cluster: ClusterObservation) -> Node | None:
+    """Return the node that is being replaced, if there is one and its task is still running."""
+    replacement = cluster.replacement
+    if replacement is None:
         return None
-    return next((node for node in seen.nodes if arn_suffix(node.task) == found.task), None)
+    return next((node for node in cluster.nodes if arn_suffix(node.task) == replacement.task), None)
 
 
 def progress_of(
-    found: Replacement, seen: ClusterObservation, policy: Policy
+    replacement: Replacement, cluster: ClusterObservation, policy: Policy
 ) -> ReplacementProgress:
     """Return the replacement's progress. A node has left only if the member list confirms it."""
-    node = leaving_node(seen)
+    node = leaving_node(cluster)
     if node is None:
         return ReplacementProgress.LEFT
-    known = not membership_problems(seen, policy)
-    unlocked = node.locked_until == node.foreign_until
-    if known and node.leaving and node.role is RaftRole.NON_MEMBER and unlocked:
+    is_list_trusted = not membership_problems(cluster, policy)
+    is_unlocked = node.locked_until == node.foreign_until  # any protection isn't ours
+    if is_list_trusted and node.leaving and node.role is RaftRole.NON_MEMBER and is_unlocked:
         return ReplacementProgress.LEFT
     return (
         ReplacementProgress.LATE
-        if seen.at - found.since > LONGEST_SECONDS
+        if cluster.at - replacement.since > LONGEST_SECONDS
         else ReplacementProgress.MOVING
     )

@@ -2,7 +2,7 @@
 
 A member can be caught up with the log and still lack data. A deployment replaces every copy, so it
 would spread that damage. Each server kind therefore reads its copies at one point of the log
-(``ports.raft.Comparing``), and :func:`compare` judges the readings.
+(``ports.raft.Comparing``), and :func:`compare_readings` compares the results.
 
 Example: at revision 61, two members have the hash ``9f3a`` and one has ``11c0``. The copies differ,
 the third member is *odd*, and a majority agrees. With three different hashes all three are odd, and
@@ -26,8 +26,8 @@ MOST_SHOWN = 3
 class Agreement(StrEnum):
     """The result of a comparison.
 
-    ``UNKNOWN``: it cannot be told now, so ask again; never give a copy up on it. ``UNSUPPORTED``:
-    these servers can never tell, so waiting does not help, and nothing is held.
+    ``UNKNOWN``: the copies can't be compared right now, so try again before discarding any.
+    ``UNSUPPORTED``: these servers can never be compared, so nothing waits for a result.
     """
 
     AGREE = "agree"
@@ -38,7 +38,7 @@ class Agreement(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What the members hold of one subject, at one point of its log."""
+    """Each member's value for one piece of data, at the same point in the log."""
 
     subject: str
     """What was read, and at which point: ``the keys at revision 61``, ``stream APP/orders``."""
@@ -56,22 +56,26 @@ class Reading:
 
     @property
     def majority(self) -> str | None:
-        """The value of more than half of the holders, read or not; ``None``: there is none."""
+        """The value that more than half of the copies have, counting unread ones, or ``None``."""
         needed = quorum(len(self.values) + len(self.unread))
         counts = Counter(self.values.values())
         return next((value for value, count in counts.items() if count >= needed), None)
 
     @property
     def odd(self) -> frozenset[str]:
-        """The members whose value is not the majority's; all, if they differ without one."""
-        right = self.majority
-        return frozenset(at for at, one in self.values.items() if self.differs and one != right)
+        """The members that disagree with the majority, or all if values differ with no majority."""
+        majority_value = self.majority
+        return frozenset(
+            address
+            for address, value in self.values.items()
+            if self.differs and value != majority_value
+        )
 
     def __str__(self) -> str:
         holders: dict[str, list[str]] = {}
         for address, value in sorted(self.values.items()):
             holders.setdefault(value, []).append(address)
-        parts = [f"{value} on {and_list(who)}" for value, who in holders.items()]
+        parts = [f"{value} on {and_list(addresses)}" for value, addresses in holders.items()]
         parts += [f"{address} {why}" for address, why in sorted(self.unread.items())]
         return f"{self.subject}: {'; '.join(parts)}"
 
@@ -83,7 +87,7 @@ class Comparison:
     agreement: Agreement
     """The result."""
     what: str
-    """What was compared: ``revision and hash of the keys``. If nothing was: why not."""
+    """What was compared, such as ``revision and hash of the keys``, or else why nothing was."""
     members: tuple[str, ...] = ()
     """The members that were compared."""
     subjects: int = 0
@@ -91,31 +95,31 @@ class Comparison:
     readings: tuple[Reading, ...] = ()
     """The first few readings that decided the result."""
     odd: tuple[str, ...] = ()
-    """The members that are odd in any reading."""
+    """The members that differ, in any reading, from the majority or from each other."""
     majority: bool = False
     """If they differ: whether a majority agrees in each reading, so that the odd ones are wrong."""
     remedy: str = ""
     """If they differ: how this server kind repairs a copy, as whole sentences."""
     spare: tuple[str, ...] = ()
-    """The odd members that may go first: a majority outvotes them, and needs them for nothing."""
+    """The odd members that may be replaced first, because they're outvoted and aren't part of the
+    majority in any reading that differs."""
 
     @property
     def allows(self) -> bool:
-        """Whether any one copy may be given up."""
+        """Whether any single member's copy may be discarded."""
         return self.agreement in (Agreement.AGREE, Agreement.UNSUPPORTED)
 
     def spares(self, address: str) -> bool:
-        """Whether this member's copy may be given up."""
+        """Whether this member's copy may be discarded."""
         return self.allows or (self.majority and address in self.spare)
 
     def outvotes(self, address: str) -> bool:
         """Whether a majority shows that this member's copy is wrong. No new node may copy it."""
         return self.majority and address in self.odd
 
-    def against_version(self, new: Collection[str]) -> str:
-        """Why the copies count against the version that runs at these addresses: only new ones are
-        wrong. Empty: they do not."""
-        if not (self.majority and set(self.odd) <= set(new)):
+    def against_version(self, new_addresses: Collection[str]) -> str:
+        """Blame the new version if only its nodes have wrong data, or return an empty string."""
+        if not (self.majority and set(self.odd) <= set(new_addresses)):
             return ""
         advice = (
             "The affected node runs the new version. Check its logs before you deploy that version "
@@ -125,76 +129,94 @@ class Comparison:
 
     @property
     def sentence(self) -> str:
-        """The result for the operator. If the copies differ, it has the safe way out."""
-        shown = ". ".join(f"{text[:1].upper()}{text[1:]}" for text in map(str, self.readings))
+        """The result as a message for the operator, with a safe remedy if the copies differ."""
+        details = ". ".join(f"{text[:1].upper()}{text[1:]}" for text in map(str, self.readings))
         if self.agreement is Agreement.UNSUPPORTED:
             return f"The nodes' data was not compared: {self.what}."
         if self.agreement is Agreement.UNKNOWN:
-            return f"Cannot compare the nodes' data right now. {shown or self.what}."
+            return f"Cannot compare the nodes' data right now. {details or self.what}."
         if self.agreement is Agreement.AGREE:
             return f"Data matches on {len(self.members)} members (compared {self.what})."
         if not self.majority:
             return (
                 "The nodes' data differs, and there is no majority to show which copy is correct. "
-                f"{shown}. Do not stop any node. Back up each node's data, then find out which "
+                f"{details}. Do not stop any node. Back up each node's data, then find out which "
                 "copy has all the writes."
             )
         return (
-            f"The data on {and_list(self.odd)} differs from the majority. {shown}. "
+            f"The data on {and_list(self.odd)} differs from the majority. {details}. "
             f"{self.remedy or 'Replace that node first, while another node is the leader.'}"
         )
 
 
 def compare(what: str, readings: Iterable[Reading], remedy: str = "") -> Comparison:
-    """Judge the readings. One difference makes *differ*; else one unread copy makes *unknown*.
-    ``what`` and ``remedy``: see :class:`Comparison`."""
-    every = list(readings)
-    members = tuple(sorted({at for one in every for at in (*one.values, *one.unread)}))
-    if differing := [one for one in every if one.differs]:
-        differing.sort(key=lambda one: one.majority is not None)
-        odd = {at for one in differing for at in one.odd}
-        needed = {at for one in differing for at in one.values.keys() - one.odd}
-        majority = differing[0].majority is not None
+    """Summarize the readings as *differ* if any values differ, or else as *unknown* if any copy is
+    unread, or else as *agree*.
+
+    ``what`` describes the compared data, and ``remedy`` explains how to repair a copy.
+    """
+    all_readings = list(readings)
+    members = tuple(
+        sorted(
+            {address for reading in all_readings for address in (*reading.values, *reading.unread)}
+        )
+    )
+    if differing := [reading for reading in all_readings if reading.differs]:
+        differing.sort(key=lambda reading: reading.majority is not None)  # no majority first
+        odd = {address for reading in differing for address in reading.odd}
+        in_majority = {
+            address for reading in differing for address in reading.values.keys() - reading.odd
+        }
+        has_majority = differing[0].majority is not None
         return Comparison(
             Agreement.DIFFER,
             what,
             members,
-            len(every),
+            len(all_readings),
             tuple(differing[:MOST_SHOWN]),
             odd=tuple(sorted(odd)),
-            majority=majority,
+            majority=has_majority,
             remedy=remedy,
-            spare=tuple(sorted(odd - needed)) if majority else (),
+            spare=tuple(sorted(odd - in_majority)) if has_majority else (),
         )
-    unread = [one for one in every if one.unread]
+    unread = [reading for reading in all_readings if reading.unread]
     agreement = Agreement.UNKNOWN if unread else Agreement.AGREE
-    return Comparison(agreement, what, members, len(every), tuple((unread or every)[:MOST_SHOWN]))
+    return Comparison(
+        agreement, what, members, len(all_readings), tuple((unread or all_readings)[:MOST_SHOWN])
+    )
 
 
 def cannot_tell_now(why: str) -> Comparison:
-    """Return the comparison if nothing could be read. ``why``: a sentence without its full stop."""
+    """Return the result for data that can't be read now. ``why`` must not end in a full stop."""
     return Comparison(Agreement.UNKNOWN, why)
 
 
 def can_never_tell(why: str = "this server type does not support data comparison") -> Comparison:
-    """Return the comparison of servers that offer nothing to compare, or not with these rights."""
+    """Return the result for servers that offer nothing to compare, at least with our
+    permissions."""
     return Comparison(Agreement.UNSUPPORTED, why)
 
 
-def damaged_members(seen: ClusterObservation) -> frozenset[str]:
-    """Return the Raft ids whose copy the server's own alarm calls damaged."""
-    return frozenset(one for node in seen.voters if node.report for one in node.report.damaged)
+def damaged_members(cluster: ClusterObservation) -> frozenset[str]:
+    """Return the Raft IDs of the members that a server alarm reports as corrupt."""
+    return frozenset(
+        raft_id for node in cluster.voters if node.report for raft_id in node.report.damaged
+    )
 
 
-def kept_by_alarm(seen: ClusterObservation, node: Node) -> str:
-    """Why the server's own alarm forbids giving this member up; empty: it does not. While an alarm
-    calls a copy damaged, only the members that it names may go."""
-    named = damaged_members(seen)
-    if not named or node.raft_id in named:
+def kept_by_alarm(cluster: ClusterObservation, node: Node) -> str:
+    """Return why a corruption alarm forbids removing this member, or an empty string.
+
+    While the alarm is active, only the corrupt members may be removed.
+    """
+    damaged_ids = damaged_members(cluster)
+    if not damaged_ids or node.raft_id in damaged_ids:
         return ""
-    where = {one.raft_id: one.address for one in seen.nodes}
-    who = and_list(sorted(where.get(one, f"member {one}") for one in named))
+    address_by_id = {member.raft_id: member.address for member in cluster.nodes}
+    damaged_nodes = and_list(
+        sorted(address_by_id.get(raft_id, f"member {raft_id}") for raft_id in damaged_ids)
+    )
     return (
-        f"A server alarm reports corrupt data on {who}, so {node.address} will not be removed. "
+        f"A server alarm reports corrupt data on {damaged_nodes}, so {node.address} will not be removed. "
         "Replace the corrupt member, then clear the alarm."
     )

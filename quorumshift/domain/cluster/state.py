@@ -23,12 +23,12 @@ from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.serialization import from_json, stored_as
 
 ACTIVITY_SINCE = "activitySince"
-"""The key with which the GitHub action asks a guard's ``Observe`` only what ECS is deploying, and
-what it has given up since these epoch seconds."""
+"""The event key with which the GitHub action asks a guard's ``Observe`` function only for ECS's
+current deployments, and those abandoned since the given time (in epoch seconds)."""
 COMPARE = "compare"
 """The key with which a command asks ``Observe`` to compare the members' copies too."""
 MOST_NODES = 36
-"""How many nodes are planned for: twice what the largest service has during a deployment."""
+"""The planner's limit, which is twice what the largest service has during a deployment."""
 SAME_CAUSE_SECONDS = 600
 """An unchanged cluster starts no second execution within this time."""
 SAME_PROBLEM_SECONDS = 86_400
@@ -59,31 +59,34 @@ class LostQuorum:
         return len(self.answering) + len(self.unreachable) >= self.quorum
 
 
-def find_lost_quorum(seen: ClusterObservation) -> LostQuorum | None:
-    """Return what is left if fewer voters answer than the quorum; ``None``: enough answer, or the
-    membership is unknown."""
-    voters = seen.voters
+def find_lost_quorum(cluster: ClusterObservation) -> LostQuorum | None:
+    """Classify the voters if fewer than a quorum responded.
+
+    Returns ``None`` if enough responded, a quorum confirmed the member list, no voters are known,
+    or the server is declared.
+    """
+    voters = cluster.voters
     answering = [node for node in voters if node.report]
-    confirmed = seen.membership is MemberListSource.CONFIRMED or seen.declared
+    confirmed = cluster.membership is MemberListSource.CONFIRMED or cluster.declared
     if not voters or confirmed or len(answering) >= quorum(len(voters)):
         return None
-    others = [node for node in voters if not node.report]
+    silent_voters = [node for node in voters if not node.report]
     return LostQuorum(
         quorum=quorum(len(voters)),
-        answering=tuple(sorted(answering, key=_shortness)),
-        unreachable=tuple(node for node in others if node.task or node.stopping),
-        gone=tuple(node for node in others if not node.task and not node.stopping),
+        answering=tuple(sorted(answering, key=_rank_by_log)),
+        unreachable=tuple(node for node in silent_voters if node.task or node.stopping),
+        gone=tuple(node for node in silent_voters if not node.task and not node.stopping),
     )
 
 
 def log_end(node: Node) -> str:
-    """The term and the index of the last entry that a node reports."""
+    """Format the term and last log index that a node reports."""
     return f"term {node.report.term}, index {node.report.last_index:,}" if node.report else "?"
 
 
-def _shortness(node: Node) -> tuple[int, int, str]:
-    """Sorts the longest log first. A log with a later term has the entries that count
-    (dissertation, section 3.6.1)."""
+def _rank_by_log(node: Node) -> tuple[int, int, str]:
+    """Return a sort key that puts the most up-to-date log first. The term matters more than the
+    index (Raft dissertation, section 3.6.1)."""
     report = node.report
     return (-report.term, -report.last_index, node.address) if report else (0, 0, node.address)
 
@@ -98,9 +101,9 @@ class ClusterState:
     stopped: bool
     """Whether the deployment has stopped, so that green's tasks are about to stop."""
     busy: str = ""
-    """If no deployment was named: the one that is in progress."""
+    """The ID of the deployment in progress, if the caller didn't name a deployment."""
     superseded: str = field(default="", metadata=stored_as("overtaken"))
-    """Why the votes no longer belong to this deployment; empty: they do."""
+    """Why this deployment may no longer move the votes, or an empty string."""
     unguarded: str = ""
     """Outside a handover: the deployment's id if it runs without our hooks."""
     release: StackRelease | None = None
@@ -108,22 +111,22 @@ class ClusterState:
     copies: Comparison | None = None
     """If the caller asked with :data:`COMPARE`, and the server kind compares: the result."""
     lock_minutes: int | None = None
-    """For how long the functions of a guard lock; ``None``: they are of 0.2.0, or blue/green."""
+    """The duration of a guard's locks, or ``None`` for a 0.2.0 guard and for blue/green."""
     allows_degraded: bool = False
     """Whether the named deployment was requested with ``allowDegraded``."""
 
     @property
     def goal(self) -> Colour:
         """The colour that should vote: green, or blue if the deployment stopped and blue exists."""
-        blue = any(node.colour is Colour.BLUE for node in self.cluster.nodes)
-        return Colour.BLUE if self.stopped and blue else Colour.GREEN
+        has_blue = any(node.colour is Colour.BLUE for node in self.cluster.nodes)
+        return Colour.BLUE if self.stopped and has_blue else Colour.GREEN
 
 
 def parse_cluster_state(value: Any) -> ClusterState:
-    """Read an observation from a file or a function's answer, and check that it can be planned for.
+    """Parse an observation from a file or a Lambda response, and check that the planner accepts it.
 
-    ``value`` is what the state ``Observe`` writes, or the value of its ``cluster`` alone. Raises
-    ``ValueError`` that names the place.
+    ``value`` is the output of the ``Observe`` state, or just its ``cluster`` field. Raises a
+    ``ValueError`` that says which part is invalid.
     """
     if isinstance(value, dict) and "cluster" in value:
         state = from_json(ClusterState, value)
@@ -138,11 +141,11 @@ def parse_cluster_state(value: Any) -> ClusterState:
 
 
 def _check_unique(key: str, values: Iterable[str]) -> None:
-    known = set()
+    earlier_values = set()
     for value in values:
-        if value in known:
+        if value in earlier_values:
             raise ValueError(f"two nodes have the same {key}, {value!r}")
-        known.add(value)
+        earlier_values.add(value)
 
 
 def fingerprint(cluster: ClusterObservation, seconds: int = SAME_CAUSE_SECONDS) -> str:
@@ -154,22 +157,25 @@ def fingerprint(cluster: ClusterObservation, seconds: int = SAME_CAUSE_SECONDS) 
     import hashlib  # only here: it loads OpenSSL, which ``Plan`` does not need
 
     lost = find_lost_quorum(cluster)
-    seen = _of_loss(lost) if lost else _of_nodes(cluster)
-    text = repr((seen, int(cluster.at // seconds)))
+    summary = _summarize_lost_quorum(lost) if lost else _summarize_nodes(cluster)
+    text = repr((summary, int(cluster.at // seconds)))
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
-def _of_nodes(cluster: ClusterObservation) -> object:
+def _summarize_nodes(cluster: ClusterObservation) -> object:
+    """Return the values that make up the fingerprint, unless the quorum is lost."""
     return sorted(
         (node.address, node.role, node.raft_id or "", node.task or "", node.report is None)
         for node in cluster.nodes
     )
 
 
-def _of_loss(lost: LostQuorum) -> object:
-    """What identifies a quorum loss: the voters and the longest log. ECS replaces tasks that cannot
-    join again and again, so other nodes do not count. A quorum that came back and is lost again has
-    a longer log."""
+def _summarize_lost_quorum(lost: LostQuorum) -> object:
+    """Return the values that identify a quorum loss: the voters and the longest log.
+
+    Other nodes are ignored, because ECS keeps replacing tasks that can't join. If the quorum
+    returns and is lost again, the log will be longer.
+    """
     voters = sorted(node.raft_id or "" for node in (*lost.answering, *lost.unreachable, *lost.gone))
-    longest = next((node.report.last_index for node in lost.answering if node.report), 0)
-    return voters, sorted(node.raft_id or "" for node in lost.gone), longest
+    last_index = next((node.report.last_index for node in lost.answering if node.report), 0)
+    return voters, sorted(node.raft_id or "" for node in lost.gone), last_index

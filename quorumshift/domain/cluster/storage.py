@@ -39,22 +39,22 @@ class StorageChange(NamedTuple):
         """Return why the replacement may not find the data, or an empty string. ``reported`` are
         the directories that the running server really uses, if it reports them."""
         old, new = self
-        before = after = reported or old.directories
+        old_directories = new_directories = reported or old.directories
         if new.directories != old.directories:
-            after = new.directories
-            if not (before and after):
-                return f"the next revision {'sets' if after else 'unsets'} the data directory"
+            new_directories = new.directories
+            if not (old_directories and new_directories):
+                return f"the next revision {'sets' if new_directories else 'unsets'} the data directory"
         elif not (new.directories or _is_same_image(old.repository, new.repository)):
             return f"{new.repository} may have another default data directory than {old.repository}"
-        elif not is_on_volume(before, old.mounts):  # any of the volumes may have the data
-            before = after = tuple(old.mounts)
-        kept = set(map(new.locate, after))
-        for directory in before:
-            if old.locate(directory) in kept:
+        elif not is_on_volume(old_directories, old.mounts):  # any of the volumes may have the data
+            old_directories = new_directories = tuple(old.mounts)
+        new_locations = set(map(new.locate, new_directories))
+        for directory in old_directories:
+            if old.locate(directory) in new_locations:
                 continue
-            if directory in after:
+            if directory in new_directories:
                 return f"the next revision changes the volume for {directory}"
-            return f"the next revision changes the data directory {directory} to {','.join(after)}"
+            return f"the next revision changes the data directory {directory} to {','.join(new_directories)}"
         return ""
 
 
@@ -72,12 +72,13 @@ def is_on_volume(directories: Collection[str], volumes: Collection[str]) -> bool
 
 
 def _find_mount(directory: str, mounts: Iterable[str]) -> str | None:
-    path = _with_slash(directory)
-    above = (mount for mount in mounts if path.startswith(_with_slash(mount)))
-    return max(above, key=len, default=None)
+    """Return the innermost mount point that contains the directory, if any."""
+    path = _add_trailing_slash(directory)
+    containing_mounts = (mount for mount in mounts if path.startswith(_add_trailing_slash(mount)))
+    return max(containing_mounts, key=len, default=None)
 
 
-def _with_slash(path: str) -> str:
+def _add_trailing_slash(path: str) -> str:
     return posixpath.join(posixpath.normpath(path), "")
 
 

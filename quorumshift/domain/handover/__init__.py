@@ -4,7 +4,7 @@ The state machine ``handover`` repeats three states: ``Observe``, ``Plan``, ``Ac
 *iteration*, and does at most one step. ``Plan`` calls ``iteration.next_iteration``, which is pure::
 
     observation, previous iteration
-      1. derive the facts   facts      who leads, who is healthy, who is locked
+      1. analyse            cluster_analysis: who leads, who is healthy, who is locked
                             memory     which steps were refused, who is unhealthy since when
       2. choose the goal    goal       the colour, and the nodes of it, that should vote
       3. search             planner    the safest path to that goal, and its first step

@@ -1,4 +1,4 @@
-"""Derives from one observation what every later stage of an iteration needs to know."""
+"""Analyses one observation for the planners: the leader, the healthy voters and the locks."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from quorumshift.domain.handover.locks import locked
 
 @dataclass(frozen=True)
 class ClusterAnalysis:
-    """An observation, and what follows from it whatever the goal is. Each fact is computed once."""
+    """An observation, with cached conclusions that don't depend on the handover's goal."""
 
     observation: ClusterObservation
     capabilities: Capabilities
@@ -36,12 +36,12 @@ class ClusterAnalysis:
     health: ClusterHealth
     """Who leads, and which voters are healthy."""
     problems: tuple[str, ...]
-    """Why the member list cannot be trusted, a sentence each; empty: it can."""
+    """A sentence for each reason not to trust the member list."""
 
     @property
     def known(self) -> bool:
-        """Whether the member list and the leader are known. The search needs both. Declared nodes
-        need no leader."""
+        """Whether the member list is trusted and the leader is known, as the search requires. A
+        declared server needs no leader."""
         return not self.problems and (self.health.leader is not None or self.observation.declared)
 
     @property
@@ -55,9 +55,13 @@ class ClusterAnalysis:
 
     @property
     def needs_green(self) -> bool:
-        """Whether the healthy voters are no quorum without green; ``False`` without a leader."""
-        others = [n for n in self.health.healthy if n.colour is not Colour.GREEN and n.task]
-        return self.health.leader is not None and len(others) < quorum(len(self.observation.voters))
+        """Whether the quorum depends on green voters. It's ``False`` if there is no leader."""
+        non_green = [
+            node for node in self.health.healthy if node.colour is not Colour.GREEN and node.task
+        ]
+        return self.health.leader is not None and len(non_green) < quorum(
+            len(self.observation.voters)
+        )
 
     @cached_property
     def verdict(self) -> Verdict:
@@ -67,7 +71,9 @@ class ClusterAnalysis:
     @cached_property
     def nodes(self) -> dict[str, Node]:
         """The nodes by address, the best candidates for a vote first. Needs a leader."""
-        return {node.address: node for node in sorted(self.observation.nodes, key=self._rank)}
+        return {
+            node.address: node for node in sorted(self.observation.nodes, key=self._rank_candidate)
+        }
 
     @cached_property
     def locked(self) -> frozenset[str]:
@@ -91,16 +97,17 @@ class ClusterAnalysis:
         voters = {node.address for node in self.observation.voters}
         return self.running - (voters - {node.address for node in self.health.healthy})
 
-    def _rank(self, node: Node) -> tuple[bool, bool, int, str]:
-        answers = node.report is not None
-        lag = lag_of(node, self.leader) if answers else 0
-        return (not node.ready, not answers, lag, node.address)
+    def _rank_candidate(self, node: Node) -> tuple[bool, bool, int, str]:
+        """Return a sort key that prefers ready nodes, then responsive ones, then the least lag."""
+        has_responded = node.report is not None
+        lag = lag_of(node, self.leader) if has_responded else 0
+        return (not node.ready, not has_responded, lag, node.address)
 
 
 def derive_facts(
     observation: ClusterObservation, capabilities: Capabilities, policy: Policy
 ) -> ClusterAnalysis:
-    """Return the facts of one observation. Never raises."""
+    """Evaluate the member list and the voters' health in one observation. Never raises."""
     problems = membership_problems(observation, policy, capabilities.limited_contract)
     return ClusterAnalysis(
         observation, capabilities, policy, health_of(observation, policy), problems
@@ -108,14 +115,18 @@ def derive_facts(
 
 
 def why_unfit(node: Node, leader: Node, policy: Policy) -> str:
-    """Why a learner must not vote yet, or a voter not lead, as the rest of a sentence that begins
-    with its address; empty: it may."""
+    """Return why a learner can't be promoted yet or a voter can't lead, or an empty string.
+
+    The text is worded to follow the node's address.
+    """
     if node.report is None:
-        learns = node.role is RaftRole.LEARNER
-        return "was added as a learner but has not responded yet" if learns else "did not respond"
+        is_learner = node.role is RaftRole.LEARNER
+        return (
+            "was added as a learner but has not responded yet" if is_learner else "did not respond"
+        )
     backlog = node.report.last_index - node.report.applied_index
     if backlog > policy.trailing_entries:
         return f"has {backlog:,} log entries left to apply"
-    # The voters that it knows are not compared: a learner's list may be a moment old.
+    # Don't compare the node's list of voters, because a learner's list may be slightly stale.
     without_voters = replace(node, report=replace(node.report, voters=None))
     return complaint(without_voters, leader, (), policy)

@@ -16,38 +16,38 @@ _FEWEST_COPIES = 2
 """Green keeps its votes rather than leave the only copy of the data on one failing blue task."""
 
 
-def lacks_old_nodes(seen: ClusterObservation) -> bool:
+def lacks_old_nodes(cluster: ClusterObservation) -> bool:
     """Whether a rollback may have to wait for a blue task that is missing or unresponsive."""
     usable = [
         node
-        for node in seen.nodes
+        for node in cluster.nodes
         if node.colour is Colour.BLUE and node.ready
         if node.role is RaftRole.NON_MEMBER or node.report
     ]
-    return len(usable) < seen.desired_voters
+    return len(usable) < cluster.desired_voters
 
 
-def find_unfit_tasks(seen: ClusterObservation, passed_over: frozenset[str]) -> frozenset[str]:
+def find_unfit_tasks(cluster: ClusterObservation, passed_over: frozenset[str]) -> frozenset[str]:
     """Return the addresses of the non-voters that a rollback doesn't wait for, because the old
     version may never start. ``passed_over``: the tasks of learners that didn't catch up."""
     return frozenset(
         node.address
-        for node in seen.nodes
+        for node in cluster.nodes
         if node.role is not RaftRole.VOTER
         if node.task in passed_over or (node.role is RaftRole.NON_MEMBER and not node.ready)
     )
 
 
-def relax_for_rollback(facts: ClusterAnalysis, goal: Goal, policy: Policy) -> Policy:
+def relax_for_rollback(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Policy:
     """Lower the policy to what the blue ``goal`` provides, so that a rollback can finish.
 
     Nothing is lowered until the whole goal votes, because a task may still fail to join.
     """
-    seen = facts.observation
-    voters = {node.address for node in seen.voters}
-    if not (goal.voters <= voters and can_meet_policy(seen, policy)):
+    cluster = analysis.observation
+    voters = {node.address for node in cluster.voters}
+    if not (goal.voters <= voters and can_meet_policy(cluster, policy)):
         return policy
-    healthy = len(goal.voters & facts.healthy)
+    healthy = len(goal.voters & analysis.healthy)
     tolerance = healthy - quorum(len(goal.voters))
     if tolerance < 0 or healthy < min(_FEWEST_COPIES, len(voters)):
         return policy
@@ -58,17 +58,17 @@ def relax_for_rollback(facts: ClusterAnalysis, goal: Goal, policy: Policy) -> Po
     )
 
 
-def plan_repair(facts: ClusterAnalysis) -> Step | None:
+def plan_repair(analysis: ClusterAnalysis) -> Step | None:
     """Return the next step that replaces a stopped blue voter before the handover, if there is one.
 
     The handover may start at any moment, so the step never takes a vote or a lock from a running
     task: the handover could be relying on it.
     """
-    seen = facts.observation
-    if any(n.colour is Colour.GREEN and n.role is not RaftRole.NON_MEMBER for n in seen.nodes):
+    cluster = analysis.observation
+    if any(n.colour is Colour.GREEN and n.role is not RaftRole.NON_MEMBER for n in cluster.nodes):
         return None
-    step = plan_towards(facts, goal_for(seen, Colour.BLUE), facts.policy).step
-    if step is None or (node := seen.node(step.address)) is None:
+    step = plan_towards(analysis, goal_for(cluster, Colour.BLUE), analysis.policy).step
+    if step is None or (node := cluster.node(step.address)) is None:
         return None
     if step.kind is StepKind.REMOVE:
         has_stopped = node.task is None and (node.stopping or node.report is None)

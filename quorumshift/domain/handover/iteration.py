@@ -1,4 +1,4 @@
-"""Decides one iteration of the handover: derive the facts, choose the goal, search, decide.
+"""Decides one iteration of the handover: analyse the cluster, choose the goal, search, decide.
 
 The handover applies these safety rules:
 
@@ -66,9 +66,8 @@ PROTECTION_SECONDS = 1800.0
 DRAIN_PAUSE_SECONDS = 15
 """The pause between two counts of blue's users, in the deployment's seconds."""
 DRAIN_DEADLINE_SECONDS = 2100.0
-"""After this time the handover waits for no user any more, in real seconds since it began.
-CodeDeploy needs the hook's result within an hour, and some of it is kept for what may still go
-wrong."""
+"""When the handover stops waiting for users, in real seconds since it began. CodeDeploy needs the
+hook's result within an hour, and the rest of that hour is reserved for later problems."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,25 +83,34 @@ class _Context:
 
     @property
     def at(self) -> float:
+        """The time of the current observation, in epoch seconds."""
         return self.state.cluster.at
 
     @property
     def began(self) -> float:
+        """When the handover began, in epoch seconds."""
         return self.last.began if self.last else self.at
 
     @property
     def drained_seconds(self) -> int:
+        """How long the handover has already waited for blue's users to disconnect."""
         return self.last.drained_seconds if self.last else 0
 
 
 @dataclass(frozen=True, slots=True)
 class _Route:
-    """A course, and the plan that the search found for it."""
+    """A course, and the plan that the search found for it.
+
+    The *course* is the colour that should get the votes, with flags that relax the rules. ``baked``
+    means that the bake is over, and ``committed`` that the handover stays with green despite
+    problems. ``last_resort`` lets a stuck reverse handover skip locks and replace unreachable
+    voters.
+    """
 
     course: Course
     plan: Plan
     stuck_since: float | None
-    """Since when there has been no progress, in epoch seconds; ``None``: there is progress."""
+    """When progress stopped, in epoch seconds, or ``None`` if it hasn't."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,14 +120,14 @@ class _Ruling:
     decision: IterationDecision
     reason: str
     pause: int = 0
-    """Seconds until the next iteration; 0: :func:`_pause` chooses."""
+    """Seconds until the next iteration, or 0 to leave that to :func:`_choose_pause`."""
     draining: int = 0
     """The part of the pause that waits for blue's users."""
 
 
 def next_iteration(
     state: ClusterState,
-    asked: Colour,
+    requested_colour: Colour,
     last: Iteration | None,
     last_result: StepResult | None,
     capabilities: Capabilities,
@@ -129,40 +137,42 @@ def next_iteration(
     rolling_back: bool = False,
     veto: str = "",
 ) -> Iteration:
-    """Decide what the handover does next. Pure.
+    """Decide what the handover does next, without any side effects.
 
-    ``asked``: the colour that the handover was started for. ``last``, ``last_result``: the previous
-    iteration, and the result of its step.
+    ``requested_colour`` is the handover's original goal. ``last`` is the previous iteration, and
+    ``last_result`` is the result of its step.
 
-    ``between_deployments``: it was started because a task stopped or started. Nothing is urgent
-    then, so a voter whose task runs keeps its vote, however long it is unreachable.
+    ``between_deployments`` means that the handover was triggered by a task stopping or starting.
+    Nothing is urgent then, so a running voter keeps its vote, however long it's unreachable.
 
-    ``rolling_back``: it was started as a reverse handover, and no hook waits for it. It ends only
-    after the deployment has stopped, because the locks cannot be released before.
+    ``rolling_back`` means that it was started as a reverse handover, and no hook is waiting for it.
+    It ends only after the deployment has stopped, because the locks can't be released earlier.
 
-    ``veto``: why the votes must not move to green, if there is such a reason.
+    ``veto`` is a reason why the votes must not move to green, if there is one.
     """
     if state.superseded:
-        return _superseded(state, asked, last)
-    facts = derive_facts(state.cluster, capabilities, policy)
-    memory = _remember(facts, last, last_result, between_deployments=between_deployments)
-    now = _Context(state, facts, memory, last, between_deployments, rolling_back)
+        return _end_as_superseded(state, requested_colour, last)
+    analysis = derive_facts(state.cluster, capabilities, policy)
+    memory = _update_memory(analysis, last, last_result, between_deployments=between_deployments)
+    context = _Context(state, analysis, memory, last, between_deployments, rolling_back)
 
-    course = current_course(asked, last, stopped=state.stopped)
+    course = current_course(requested_colour, last, stopped=state.stopped)
     if veto:
         course = replace(course, colour=Colour.BLUE, rollback_reason=veto)
     if last_result and last_result.copies_differ and course.colour is Colour.GREEN:
         course = replace(course, colour=Colour.BLUE, rollback_reason=last_result.refused)
-    plan = _search(now, course)
-    route = _revised(now, _Route(course, plan, _stuck_since(now, plan, last)))
-    return _decide(now, route)
+    plan = _plan_course(context, course)
+    route = _revise_route(context, _Route(course, plan, _find_stuck_since(context, plan, last)))
+    return _build_iteration(context, route)
 
 
-def _superseded(state: ClusterState, asked: Colour, last: Iteration | None) -> Iteration:
-    """End without a change: the votes no longer belong to this deployment."""
+def _end_as_superseded(
+    state: ClusterState, requested_colour: Colour, last: Iteration | None
+) -> Iteration:
+    """End the handover without a change, because its deployment may no longer move the votes."""
     return Iteration(
         decision=IterationDecision.SUPERSEDED,
-        goal=last.goal if last else asked,
+        goal=last.goal if last else requested_colour,
         plan=Plan(PlanDecision.WAIT, None, state.superseded, "", (), needs_green=False),
         reason=state.superseded,
         began=last.began if last else state.cluster.at,
@@ -170,269 +180,322 @@ def _superseded(state: ClusterState, asked: Colour, last: Iteration | None) -> I
     )
 
 
-def _remember(
-    facts: ClusterAnalysis,
+def _update_memory(
+    analysis: ClusterAnalysis,
     last: Iteration | None,
     result: StepResult | None,
     *,
     between_deployments: bool,
 ) -> Memory:
-    """Add the facts, and the result of the last step, to the memory."""
+    """Update the handover's memory with this observation and the result of the last step."""
     step = last.plan.step if last and last.decision is IterationDecision.STEP and result else None
-    answer = result.refused if result else ""
-    before = last.memory if last else None
-    return updated_memory(facts, before, step, answer, between_deployments=between_deployments)
+    refusal_reason = result.refused if result else ""
+    previous = last.memory if last else None
+    return updated_memory(
+        analysis, previous, step, refusal_reason, between_deployments=between_deployments
+    )
 
 
 # Search
 
 
-def _search(now: _Context, course: Course) -> Plan:
-    """Plan for the course's goal. A learner whose task is gone is removed, not waited for."""
-    facts, memory = now.facts, now.memory
-    goal, policy = course.goal(facts, memory), course.relaxed(facts.policy, memory)
-    if now.state.allows_degraded and course.colour is Colour.BLUE:
-        goal = course.goal(facts, memory, find_unfit_tasks(facts.observation, memory.passed_over))
-        policy = relax_for_rollback(facts, goal, policy)
-    plan = plan_towards(facts, goal, policy, _avoided(now, course))
-    waits = plan.decision is PlanDecision.WAIT and plan.path
-    if waits and (step := lost_learner_step(facts.observation, memory)):
+def _plan_course(context: _Context, course: Course) -> Plan:
+    """Plan for the course's goal. Instead of waiting for a learner whose task is gone, remove
+    it."""
+    analysis, memory = context.facts, context.memory
+    goal, policy = course.goal(analysis, memory), course.relaxed(analysis.policy, memory)
+    if context.state.allows_degraded and course.colour is Colour.BLUE:
+        goal = course.goal(
+            analysis, memory, find_unfit_tasks(analysis.observation, memory.passed_over)
+        )
+        policy = relax_for_rollback(analysis, goal, policy)
+    plan = plan_towards(analysis, goal, policy, _find_steps_to_avoid(context, course))
+    is_waiting_on_path = plan.decision is PlanDecision.WAIT and plan.path
+    if is_waiting_on_path and (step := lost_learner_step(analysis.observation, memory)):
         return replace(plan, decision=PlanDecision.STEP, step=step, reason=step.reason)
     return plan
 
 
-def _revised(now: _Context, route: _Route) -> _Route:
-    """Return the route, or another one if it cannot go on. At most one case applies."""
-    course, plan, late = route.course, route.plan, _is_late(now, route)
-    if plan.baking and _bake_is_over(now):
+def _revise_route(context: _Context, route: _Route) -> _Route:
+    """Change course and plan again if the bake has ended, or the route is blocked or stuck.
+
+    A stuck reverse handover enters last-resort mode. A handover to green tries to roll back.
+    """
+    course, plan, is_overdue = route.course, route.plan, _is_stuck_past_deadline(context, route)
+    if plan.baking and _bake_is_over(context):
         course = replace(course, baked=True)
-        plan = _search(now, course)
-        return _Route(course, plan, _stuck_since(now, plan, None))  # the deadline begins anew
+        plan = _plan_course(context, course)
+        return _Route(
+            course, plan, _find_stuck_since(context, plan, None)
+        )  # the deadline begins anew
     if course.colour is Colour.BLUE:
-        if not late or now.between_deployments or course.last_resort:
+        if not is_overdue or context.between_deployments or course.last_resort:
             return route
         course = replace(course, last_resort=True)
-        return _Route(course, _search(now, course), route.stuck_since)
-    if _awaits_slots(now.facts.observation, plan, now.began):
+        return _Route(course, _plan_course(context, course), route.stuck_since)
+    if _awaits_external_protection(context.facts.observation, plan, context.began):
         return replace(route, stuck_since=None)
-    if plan.decision is PlanDecision.BLOCKED or (late and not plan.baking):
-        return _roll_back(now, route)
+    if plan.decision is PlanDecision.BLOCKED or (is_overdue and not plan.baking):
+        return _fall_back(context, route)
     return route
 
 
-def _roll_back(now: _Context, stuck: _Route) -> _Route:
-    """Head for blue; if there is no path to it, try another path to green."""
-    seen, refusals = now.facts.observation, now.memory.refusals
-    if fallback_goal(now.facts, goal_for(seen, Colour.GREEN)) != goal_for(seen, Colour.BLUE):
+def _fall_back(context: _Context, stuck: _Route) -> _Route:
+    """Reverse a stuck handover to green. If the planner advises against blue, commit to green and
+    look for another path."""
+    cluster, refusals = context.facts.observation, context.memory.refusals
+    if fallback_goal(context.facts, goal_for(cluster, Colour.GREEN)) != goal_for(
+        cluster, Colour.BLUE
+    ):
         course = replace(stuck.course, committed=True)
-        return _Route(course, _search(now, course), stuck.stuck_since)
+        return _Route(course, _plan_course(context, course), stuck.stuck_since)
     reason = refusals[-1].why if refusals else stuck.plan.sentence
-    if (waited := _seconds_since(stuck.stuck_since, now)) >= 1:
+    if (waited := _seconds_since(stuck.stuck_since, context)) >= 1:
         reason = f"no progress for {waited:.0f} s: {reason}"
     course = replace(stuck.course, colour=Colour.BLUE, rollback_reason=reason)
-    return _Route(course, _search(now, course), now.at)
+    return _Route(course, _plan_course(context, course), context.at)
 
 
-def _awaits_slots(seen: ClusterObservation, plan: Plan, began: float) -> bool:
-    """Whether the plan waits for foreign task protections that expire soon. That does not
-    count as stuck: blue could not stop before they expire anyway."""
-    theirs = [
-        n for n in seen.nodes if n.colour is Colour.BLUE and has_external_protection(n, seen.at)
+def _awaits_external_protection(cluster: ClusterObservation, plan: Plan, began: float) -> bool:
+    """Whether the plan is only waiting for external protection of blue tasks that expires soon.
+
+    That doesn't count as stuck, because blue couldn't stop any earlier. A path's first row is the
+    current state, so a single row means that no step is planned.
+    """
+    protected = [
+        node
+        for node in cluster.nodes
+        if node.colour is Colour.BLUE and has_external_protection(node, cluster.at)
     ]
-    soon = all((node.foreign_until or 0) <= began + PROTECTION_SECONDS for node in theirs)
+    expires_soon = all(
+        (node.foreign_until or 0) <= began + PROTECTION_SECONDS for node in protected
+    )
     no_path = plan.decision is PlanDecision.WAIT and len(plan.path) == 1
-    return bool(theirs) and soon and no_path and not plan.path[0].unhealthy
+    return bool(protected) and expires_soon and no_path and not plan.path[0].unhealthy
 
 
-def _stuck_since(now: _Context, plan: Plan, last: Iteration | None) -> float | None:
-    """Since when there has been no progress; ``None``: there is progress.
+def _find_stuck_since(context: _Context, plan: Plan, last: Iteration | None) -> float | None:
+    """Return when progress stopped, or ``None`` if the handover is progressing.
 
-    A step that the cluster does not show is no progress, whatever the reply was. Nor is another
-    step that is tried in its place, until a role, a lock or the leader changes.
+    A step with no visible effect isn't progress, whatever the server replied. Nor is another step
+    that is tried in its place, until a role, a lock or the leader changes.
     """
     since = last.stuck_since if last else None
-    waits = plan.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
-    undone = any(refusal.until == now.at for refusal in now.memory.refusals)
-    moved = last is None or last.memory.configuration != now.memory.configuration
-    trying = plan.decision is PlanDecision.STEP and since is not None and not moved
-    if waits or _unconfirmed(now, plan) or undone or trying:
-        return now.at if since is None else since
+    is_waiting = plan.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
+    was_just_refused = any(refusal.until == context.at for refusal in context.memory.refusals)
+    has_changed = last is None or last.memory.configuration != context.memory.configuration
+    is_retrying = plan.decision is PlanDecision.STEP and since is not None and not has_changed
+    if is_waiting or _list_suspect_voters(context, plan) or was_just_refused or is_retrying:
+        return context.at if since is None else since
     return None
 
 
-def _seconds_since(since: float | None, now: _Context) -> float:
-    return now.at - since if since is not None else 0.0
+def _seconds_since(since: float | None, context: _Context) -> float:
+    return context.at - since if since is not None else 0.0
 
 
-def _bake_is_over(now: _Context) -> bool:
-    waited = _seconds_since(now.last.stuck_since if now.last else None, now)
-    return waited >= now.facts.policy.stabilisation_seconds
+def _bake_is_over(context: _Context) -> bool:
+    """Whether the bake has lasted long enough. As with any wait, ``stuck_since`` marks its
+    start."""
+    waited = _seconds_since(context.last.stuck_since if context.last else None, context)
+    return waited >= context.facts.policy.stabilisation_seconds
 
 
-def _is_late(now: _Context, route: _Route) -> bool:
-    deadline = now.facts.policy.settle_deadline_seconds
-    return route.stuck_since is not None and now.at - route.stuck_since > deadline
+def _is_stuck_past_deadline(context: _Context, route: _Route) -> bool:
+    deadline = context.facts.policy.settle_deadline_seconds
+    return route.stuck_since is not None and context.at - route.stuck_since > deadline
 
 
-def _avoided(now: _Context, course: Course) -> RefusedSteps:
-    return course.steps_to_avoid(now.facts.policy, now.memory)
+def _find_steps_to_avoid(context: _Context, course: Course) -> RefusedSteps:
+    """Return the repeatedly refused steps that this course should plan around."""
+    return course.steps_to_avoid(context.facts.policy, context.memory)
 
 
-def _unconfirmed(now: _Context, plan: Plan) -> list[str]:
-    """The voters that have only just become unhealthy, and so hold the step back. A lock is never
-    held back: it does no harm."""
+def _list_suspect_voters(context: _Context, plan: Plan) -> list[str]:
+    """Return the voters that have only just become unhealthy, and so delay the planned step. A lock
+    is never delayed, because it does no harm."""
     if plan.step is None or plan.step.kind is StepKind.LOCK:
         return []
-    return now.memory.unconfirmed(now.facts.policy)
+    return context.memory.unconfirmed(context.facts.policy)
 
 
 # Decide
 
 
-def _decide(now: _Context, route: _Route) -> Iteration:
+def _build_iteration(context: _Context, route: _Route) -> Iteration:
     """Turn the plan into a decision. Each rule may overrule the ones before it."""
-    route = _with_votes_locked(now, route)
-    problem_since = _problem_since(now, route.plan)
-    ruling = _follow_plan(now, route)
-    ruling = drained = _wait_for_users(now, ruling, route.course.colour)
-    ruling = _follow_tasks(now, ruling, route.plan, problem_since)
-    ruling = _wait_for_stop(now, ruling, route.plan)
-    ruling = _give_up_late(now, ruling)
+    route = _add_voter_locks(context, route)
+    problem_since = _find_problem_since(context, route.plan)
+    ruling = _adopt_plan_decision(context, route)
+    ruling = drain_ruling = _wait_for_users(context, ruling, route.course.colour)
+    ruling = _apply_rules_between_deployments(context, ruling, route.plan, problem_since)
+    ruling = _wait_for_stop(context, ruling, route.plan)
+    ruling = _enforce_timeout(context, ruling)
 
-    number = now.last.number + 1 if now.last else 1
-    notified = bool(now.last and now.last.notified)
-    notify = not notified and not now.between_deployments and _is_rollback_stuck(now, route, ruling)
+    number = context.last.number + 1 if context.last else 1
+    was_notified = bool(context.last and context.last.notified)
+    notify = (
+        not was_notified
+        and not context.between_deployments
+        and _is_rollback_stuck(context, route, ruling)
+    )
     return Iteration(
         decision=ruling.decision,
         goal=route.course.colour,
         plan=route.plan,
         reason=ruling.reason,
-        began=now.began,
+        began=context.began,
         rollback_reason=route.course.rollback_reason,
         stuck_since=route.stuck_since,
         baked=route.course.baked,
         last_resort=route.course.last_resort,
-        memory=now.memory,
-        asked_before=_asked_before(now, route),
-        settle_seconds=max(ruling.pause or _pause(now, route, ruling), least_pause(number)),
-        drained_seconds=now.drained_seconds + drained.draining,
-        notified=notified or notify,
+        memory=context.memory,
+        asked_before=_asked_before(context, route),
+        settle_seconds=max(
+            ruling.pause or _choose_pause(context, route, ruling), least_pause(number)
+        ),
+        drained_seconds=context.drained_seconds + drain_ruling.draining,
+        notified=was_notified or notify,
         notify=notify,
         problem_since=problem_since,
         number=number,
     )
 
 
-def _with_votes_locked(now: _Context, route: _Route) -> _Route:
-    """Between deployments: lock every vote, unless ECS refuses locks."""
-    refused = any(kind is StepKind.LOCK for kind, _ in _avoided(now, route.course))
-    if refused or not now.between_deployments or now.state.busy:
+def _add_voter_locks(context: _Context, route: _Route) -> _Route:
+    """Between deployments, amend the plan to lock every voter, unless ECS is refusing locks."""
+    locks_refused = any(
+        kind is StepKind.LOCK for kind, _ in _find_steps_to_avoid(context, route.course)
+    )
+    if locks_refused or not context.between_deployments or context.state.busy:
         return route
-    return replace(route, plan=with_votes_locked(now.facts, route.plan))
+    return replace(route, plan=with_votes_locked(context.facts, route.plan))
 
 
-def _follow_plan(now: _Context, route: _Route) -> _Ruling:
-    """Decide as planned, and add the refused steps to its reason."""
+def _adopt_plan_decision(context: _Context, route: _Route) -> _Ruling:
+    """Adopt the plan's decision, but wait if a voter's health is in doubt or a blocked reverse
+    handover may still succeed. Any refused steps are added to the reason."""
     plan, course = route.plan, route.course
     decision, reason = IterationDecision(plan.decision.value), plan.sentence
-    if who := _unconfirmed(now, plan):
+    if suspects := _list_suspect_voters(context, plan):
         decision = IterationDecision.WAIT
         reason = (
-            f"{comma_list(who)} may be unhealthy. Waiting for another poll to confirm before "
+            f"{comma_list(suspects)} may be unhealthy. Waiting for another poll to confirm before "
             "continuing."
         )
     elif plan.decision is PlanDecision.BLOCKED and course.colour is Colour.BLUE:
-        # The obstacle may go away, and otherwise the last resort follows. A desired count that is
-        # too low is waited for even then: only three reverse handovers can be started.
-        too_few = now.state.cluster.desired < now.facts.policy.minimum_voters
-        if (too_few and not now.between_deployments) or not course.last_resort:
+        # Wait, because the obstacle may go away, or else last-resort mode will begin. Even in that
+        # mode, wait for a low desired count to be raised: only three reverse handovers can start.
+        has_too_few_tasks = context.state.cluster.desired < context.facts.policy.minimum_voters
+        if (has_too_few_tasks and not context.between_deployments) or not course.last_resort:
             decision = IterationDecision.WAIT
-    refused = now.memory.refusals_text() if decision is not IterationDecision.DONE else ""
-    return _Ruling(decision, f"{reason} {refused}".strip())
+    refusals = context.memory.refusals_text() if decision is not IterationDecision.DONE else ""
+    return _Ruling(decision, f"{reason} {refusals}".strip())
 
 
-def _wait_for_users(now: _Context, ruling: _Ruling, goal: Colour) -> _Ruling:
+def _wait_for_users(context: _Context, ruling: _Ruling, goal: Colour) -> _Ruling:
     """Before blue may stop, give its users some time to leave."""
     if ruling.decision is not IterationDecision.DONE or goal is not Colour.GREEN:
         return ruling
-    wait = drain_wait(now.state.cluster, now.facts.policy, now.drained_seconds, now.at - now.began)
+    wait = drain_wait(
+        context.state.cluster,
+        context.facts.policy,
+        context.drained_seconds,
+        context.at - context.began,
+    )
     if wait.pause:
         return _Ruling(IterationDecision.WAIT, wait.text, wait.pause, draining=wait.pause)
     return replace(ruling, reason=f"{ruling.reason} {wait.text}".strip())
 
 
-def _follow_tasks(
-    now: _Context, ruling: _Ruling, plan: Plan, problem_since: float | None
+def _apply_rules_between_deployments(
+    context: _Context, ruling: _Ruling, plan: Plan, problem_since: float | None
 ) -> _Ruling:
-    """Between deployments: be done when every serving task votes and nobody else does. Locks come
-    first, whatever else is wrong: the fewer votes are healthy, the more each counts."""
-    if not now.between_deployments:
+    """Between deployments, finish once the voters match the serving tasks, or a deployment starts.
+
+    A lock step goes ahead whatever else is wrong: the fewer voters are healthy, the more each one
+    matters.
+    """
+    if not context.between_deployments:
         return ruling
-    if busy := now.state.busy:
-        return replace(ruling, decision=IterationDecision.DONE, reason=votes_belong_to(busy))
-    if _only_locks(ruling, plan):
+    if deployment_id := context.state.busy:
+        return replace(
+            ruling, decision=IterationDecision.DONE, reason=votes_belong_to(deployment_id)
+        )
+    if _is_lock_step(ruling, plan):
         return ruling
-    verdict = decide_without_deployment(now.facts, plan, problem_since)
+    verdict = decide_without_deployment(context.facts, plan, problem_since)
     if verdict is None:
         return ruling
     decision, reason = verdict
     return replace(ruling, decision=IterationDecision(decision.value), reason=reason)
 
 
-def _wait_for_stop(now: _Context, ruling: _Ruling, plan: Plan) -> _Ruling:
+def _wait_for_stop(context: _Context, ruling: _Ruling, plan: Plan) -> _Ruling:
     """In a rollback, move no vote until the deployment has stopped: it may already be stopping
     blue's tasks, which nobody can prevent. Locks may be taken before."""
-    if not now.rolling_back or now.state.stopped or _only_locks(ruling, plan):
+    if not context.rolling_back or context.state.stopped or _is_lock_step(ruling, plan):
         return ruling
     reason = f"{ruling.reason} Waiting for the deployment to stop."
     return replace(ruling, decision=IterationDecision.WAIT, reason=reason, pause=PAUSES[1])
 
 
-def _give_up_late(now: _Context, ruling: _Ruling) -> _Ruling:
+def _enforce_timeout(context: _Context, ruling: _Ruling) -> _Ruling:
     """Give up in time to answer the hook before CodeDeploy stops waiting."""
-    if ruling.decision is IterationDecision.DONE or now.at - now.began <= LONGEST_SECONDS:
+    if ruling.decision is IterationDecision.DONE or context.at - context.began <= LONGEST_SECONDS:
         return ruling
     reason = f"timed out after {LONGEST_SECONDS / 60:.0f} min: {ruling.reason}"
     return replace(ruling, decision=IterationDecision.BLOCKED, reason=reason)
 
 
-def _only_locks(ruling: _Ruling, plan: Plan) -> bool:
+def _is_lock_step(ruling: _Ruling, plan: Plan) -> bool:
     """Whether the next step takes a lock, which changes no vote."""
     step = plan.step if ruling.decision is IterationDecision.STEP else None
     return step is not None and step.kind is StepKind.LOCK
 
 
-def _problem_since(now: _Context, plan: Plan) -> float | None:
-    """Between deployments: since when there has been a problem that no step solves."""
-    if not now.between_deployments or now.state.busy or not trouble_text(now.facts, plan):
+def _find_problem_since(context: _Context, plan: Plan) -> float | None:
+    """Between deployments, return when a problem that no step can solve began, if there is one."""
+    if (
+        not context.between_deployments
+        or context.state.busy
+        or not trouble_text(context.facts, plan)
+    ):
         return None
-    return (now.last.problem_since if now.last else None) or now.at
+    return (context.last.problem_since if context.last else None) or context.at
 
 
-def _asked_before(now: _Context, route: _Route) -> int:
-    """How often the step was refused, if the search found no path around it."""
+def _asked_before(context: _Context, route: _Route) -> int:
+    """Return how often the planned step was refused if the search failed to avoid it, or else 0."""
     step = route.plan.step
-    if step is None or (step.kind, step.address) not in _avoided(now, route.course):
+    if step is None or (step.kind, step.address) not in _find_steps_to_avoid(context, route.course):
         return 0
-    return now.memory.tried(step)
+    return context.memory.tried(step)
 
 
-def _is_rollback_stuck(now: _Context, route: _Route, ruling: _Ruling) -> bool:
-    """Whether a reverse handover goes on, and has been stuck for longer than the deadline."""
-    ends = ruling.decision in (IterationDecision.DONE, IterationDecision.BLOCKED)
-    return route.course.colour is Colour.BLUE and not ends and _is_late(now, route)
+def _is_rollback_stuck(context: _Context, route: _Route, ruling: _Ruling) -> bool:
+    """Whether an unfinished reverse handover has been stuck beyond the settle deadline."""
+    is_ending = ruling.decision in (IterationDecision.DONE, IterationDecision.BLOCKED)
+    return (
+        route.course.colour is Colour.BLUE
+        and not is_ending
+        and _is_stuck_past_deadline(context, route)
+    )
 
 
-def _pause(now: _Context, route: _Route, ruling: _Ruling) -> int:
-    """Whole seconds until the next iteration. A step returns only when it is done, so no pause
-    follows it, unless steps are being refused without progress."""
+def _choose_pause(context: _Context, route: _Route, ruling: _Ruling) -> int:
+    """Return the seconds until the next iteration, backing off to a sixth of the time spent stuck.
+
+    A step only returns once it's done, so it needs no pause unless steps are being refused without
+    progress.
+    """
     shortest, longest = PAUSES
     since = route.stuck_since
-    if ruling.decision is IterationDecision.STEP and (since is None or not now.memory.refusals):
+    if ruling.decision is IterationDecision.STEP and (since is None or not context.memory.refusals):
         return 0
     if since is None:
         return shortest
-    return min(longest, max(shortest, round((now.at - since) / 6)))
+    return min(longest, max(shortest, round((context.at - since) / 6)))
 
 
 # Drain: blue's users get a limited time to disconnect
@@ -443,39 +506,43 @@ class DrainWait:
     """Whether to wait for blue's users."""
 
     text: str
-    """How many users there are and how long it has waited; empty: the policy requires no wait, or
-    no node reports its users."""
+    """A message with the user count and the time waited. It's empty if the policy requires no wait,
+    or no node reports its users."""
     pause: int
-    """Seconds until the next observation; 0: do not wait any longer."""
+    """Seconds until the next observation, or 0 to stop waiting."""
 
 
-def drain_wait(seen: ClusterObservation, policy: Policy, waited: int, lasted: float) -> DrainWait:
-    """Whether to wait for blue's users, now that blue could stop.
+def drain_wait(
+    cluster: ClusterObservation, policy: Policy, waited: int, elapsed: float
+) -> DrainWait:
+    """Decide whether to keep waiting for blue's users to disconnect, now that blue could stop.
 
-    ``waited``: all pauses for users so far, in the deployment's seconds. They are counted, not
-    measured: ``seen.at`` and ``lasted``, the time since the handover began, are the cluster's
-    seconds, and in a rehearsal a deployment runs faster than its cluster.
+    ``waited`` is the sum of the drain pauses so far, and ``elapsed`` is the real time since the
+    handover began, both in seconds. The pauses are added up instead of measured, because in a
+    rehearsal the deployment's clock runs faster than the cluster's.
     """
-    users = users_of_blue(seen)
-    longest = policy.drain_minutes * 60
-    if users is None or not longest:
+    users = users_of_blue(cluster)
+    max_wait = policy.drain_minutes * 60
+    if users is None or not max_wait:
         return DrainWait("", 0)
     text = f"{users:,} user{' is' if users == 1 else 's are'} still connected to blue"
-    text += f" (limit {policy.drain_connections:,}); waited {waited / 60:.1f} of {longest / 60:.0f}"
-    left = max(0, longest - waited) if users > policy.drain_connections else 0
-    if left and lasted >= DRAIN_DEADLINE_SECONDS:
+    text += (
+        f" (limit {policy.drain_connections:,}); waited {waited / 60:.1f} of {max_wait / 60:.0f}"
+    )
+    remaining = max(0, max_wait - waited) if users > policy.drain_connections else 0
+    if remaining and elapsed >= DRAIN_DEADLINE_SECONDS:
         return DrainWait(
             f"{text} min. Continuing now so that the lifecycle hook does not time out.",
             0,
         )
-    return DrainWait(f"{text} min.", min(DRAIN_PAUSE_SECONDS, left))
+    return DrainWait(f"{text} min.", min(DRAIN_PAUSE_SECONDS, remaining))
 
 
-def users_of_blue(seen: ClusterObservation) -> int | None:
-    """Return how many users are connected to blue tasks; ``None``: no task reports it."""
-    reported = [
+def users_of_blue(cluster: ClusterObservation) -> int | None:
+    """Return how many users are connected to blue tasks, or ``None`` if no task reports that."""
+    counts = [
         node.connections
-        for node in seen.nodes
+        for node in cluster.nodes
         if node.colour is Colour.BLUE and node.connections is not None
     ]
-    return sum(reported) if reported else None
+    return sum(counts) if counts else None

@@ -18,41 +18,45 @@ from quorumshift.domain.serialization import read_fields
 TAG = "quorumshift:lock"
 """The name of the tags that hold the records (see ``tags``)."""
 SLACK_SECONDS = 120.0
-"""How far two times of the same protection may differ. ECS counts from when it is called, which is
-several calls after our own time was taken; and restored protection is rounded up to a minute."""
+"""How much the recorded and reported expiry of one protection may differ. ECS counts from our
+request, which comes several calls after we read the clock, and restored protection is rounded up to
+a minute."""
 MOST_MINUTES = 2880
 """The longest time that ECS protects a task for (API reference of UpdateTaskProtection)."""
 
 
 @dataclass(frozen=True, slots=True)
 class LockRecord:
-    """A lock of ours. ``until``: when it expires, at the latest. ``before``: when the task's
-    earlier protection expires; ``None``: it had none."""
+    """The record of one of our locks.
+
+    ``until`` is the lock's latest expiry. ``before`` is the expiry of the protection that the task
+    had before we locked it, if any.
+    """
 
     until: float
     before: float | None = None
 
     def text(self) -> str:
-        """The value of the tag: ``until:1790000000 before:-``."""
+        """Return the tag's value, such as ``until:1790000000 before:-``."""
         before = "-" if self.before is None else math.ceil(self.before)
         return f"until:{math.ceil(self.until)} before:{before}"
 
 
 def read_lock_record(text: str | None) -> LockRecord | None:
-    """The record in a tag's value; ``None``: it cannot be read."""
-    found = read_fields(text, until=r"\d{1,12}", before=r"\d{1,12}|-")
-    if found is None:
+    """Parse the tag's value, or return ``None`` if it's missing or malformed."""
+    fields = read_fields(text, until=r"\d{1,12}", before=r"\d{1,12}|-")
+    if fields is None:
         return None
-    before = None if found["before"] == "-" else float(found["before"])
-    return LockRecord(float(found["until"]), before)
+    before = None if fields["before"] == "-" else float(fields["before"])
+    return LockRecord(float(fields["until"]), before)
 
 
 def foreign_until(record: LockRecord | None, locked_until: float | None) -> float | None:
-    """Return when the task's protection would expire without our lock; equal to ``locked_until``:
-    it has no lock of ours.
+    """Return when the task's protection would expire without our lock, or ``None`` if it would have
+    none. The result equals ``locked_until``, the expiry that ECS reports, if we hold no lock.
 
-    A record can exist without a lock: the lock failed after the record was written, or was released
-    without removing it. Then the task has its earlier protection.
+    A record can exist without a lock, if locking failed after the record was written, or a release
+    didn't remove the record. The task then has its earlier protection.
     """
     if record is None or locked_until is None:
         return locked_until
@@ -66,27 +70,31 @@ def foreign_until(record: LockRecord | None, locked_until: float | None) -> floa
 def record_for_lock(
     record: LockRecord | None, locked_until: float | None, now: float, minutes: int
 ) -> LockRecord | None:
-    """The record to write before a lock of ``minutes`` from ``now``; ``None``: no lock is needed,
-    because the task is protected for longer."""
+    """Build the record to write before locking a task for ``minutes``. Return ``None`` if no lock
+    is needed, because the task is already protected for longer."""
     until = now + minutes * 60
     if locked_until is not None and locked_until > until:
         return None
-    foreign = foreign_until(record, locked_until)
-    return LockRecord(until, foreign if foreign is not None and foreign > now else None)
+    external_expiry = foreign_until(record, locked_until)
+    return LockRecord(
+        until, external_expiry if external_expiry is not None and external_expiry > now else None
+    )
 
 
 def minutes_to_restore(
     record: LockRecord | None, locked_until: float | None, now: float
 ) -> int | None:
-    """For how many minutes from ``now`` the task must stay protected when our lock is released; 0:
-    not at all; ``None``: it has no lock of ours."""
+    """Return how many minutes of external protection to restore when we release our lock.
+
+    Returns 0 if the protection should be removed, and ``None`` if we hold no lock on the task.
+    """
     if locked_until is None and record is not None and record.before is None:
         locked_until = record.until  # ECS's answer may be from before the lock
     if locked_until is None or locked_until <= now:
         return None
-    foreign = foreign_until(record, locked_until)
-    if foreign == locked_until:
+    external_expiry = foreign_until(record, locked_until)
+    if external_expiry == locked_until:
         return None
-    if foreign is None:
+    if external_expiry is None:
         return 0
-    return max(0, min(MOST_MINUTES, math.ceil((foreign - now) / 60)))
+    return max(0, min(MOST_MINUTES, math.ceil((external_expiry - now) / 60)))

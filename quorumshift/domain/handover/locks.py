@@ -29,10 +29,10 @@ from quorumshift.domain.text import comma_list
 RENEW_BELOW = 0.25
 """A lock is renewed when less than this share of its time is left."""
 RENEWALS_PER_LOCK = 3
-"""How often the polls of a deployment renew a lock during its time."""
+"""How many times a deployment's polls renew a lock within one lock duration."""
 SHORTEST_MINUTES = 60
-"""The shortest time of a lock. CodeDeploy waits this long for the handover's result, and in this
-time only the handover renews locks. It also covers three of a deployment's slowest polls."""
+"""CodeDeploy waits this long for the handover's result, and only the handover renews locks in that
+time. It also covers three of a deployment's slowest polls."""
 
 
 def is_locked(node: Node, at: float) -> bool:
@@ -41,12 +41,12 @@ def is_locked(node: Node, at: float) -> bool:
 
 
 def locked(observation: ClusterObservation) -> tuple[Node, ...]:
-    """The nodes whose tasks are protected now."""
+    """Return the nodes whose tasks are protected, by quorumshift or by anyone else."""
     return tuple(node for node in observation.nodes if is_locked(node, observation.at))
 
 
 def has_our_lock(node: Node, at: float) -> bool:
-    """Whether the node's task has a lock of ours."""
+    """Whether quorumshift has locked the task, so that its expiry isn't just the external one."""
     return is_locked(node, at) and node.locked_until != node.foreign_until
 
 
@@ -58,25 +58,31 @@ def has_external_protection(node: Node, at: float) -> bool:
 
 
 def our_locks(observation: ClusterObservation) -> tuple[Node, ...]:
-    """The nodes with a lock of ours."""
     return tuple(node for node in observation.nodes if has_our_lock(node, observation.at))
 
 
 def locked_votes(observation: ClusterObservation) -> tuple[Node, ...]:
-    """The locked nodes that may vote. Without a confirmed list, those are also all with a lock of
-    ours: some servers list no member while they lack a quorum, or refuse our credentials."""
-    unlisted = our_locks(observation) if observation.membership_unknown else ()
-    return tuple(n for n in locked(observation) if n.role is RaftRole.VOTER or n in unlisted)
+    """Return the locked nodes that may be voters.
+
+    Without a confirmed member list, that includes every node that we've locked. Some servers list
+    no members while they lack a quorum, or if they reject our credentials.
+    """
+    possible_voters = our_locks(observation) if observation.membership_unknown else ()
+    return tuple(
+        node
+        for node in locked(observation)
+        if node.role is RaftRole.VOTER or node in possible_voters
+    )
 
 
 def protected_by_others(observation: ClusterObservation) -> str:
-    """Which tasks somebody else protects, as the end of a sentence; empty: none."""
-    theirs = [
+    """Return a clause that lists the externally protected tasks, or an empty string."""
+    addresses = [
         node.address for node in observation.nodes if has_external_protection(node, observation.at)
     ]
     return (
-        f", and scale-in protection on {comma_list(theirs)} was set outside quorumshift"
-        if theirs
+        f", and scale-in protection on {comma_list(addresses)} was set outside quorumshift"
+        if addresses
         else ""
     )
 
@@ -84,81 +90,88 @@ def protected_by_others(observation: ClusterObservation) -> str:
 def renewal_step(
     observation: ClusterObservation, wanted: frozenset[str], policy: Policy
 ) -> Step | None:
-    """The step that renews locks which are about to expire: those of voters that answer, and of
-    the nodes at ``wanted``; ``None``: there are none."""
-    limit = observation.at + policy.lock_minutes * 60 * RENEW_BELOW
-    short = [
+    """Return a step that renews the locks that are about to expire, if there are any.
+
+    Only the locks on responsive voters and on the ``wanted`` addresses are renewed.
+    """
+    cutoff = observation.at + policy.lock_minutes * 60 * RENEW_BELOW
+    expiring = [
         node
         for node in locked(observation)
         if node.locked_until is not None
-        and node.locked_until <= limit
+        and node.locked_until <= cutoff
         and (node.address in wanted or (node.role is RaftRole.VOTER and node.report))
     ]
-    if not short:
+    if not expiring:
         return None
-    text = f"The lock on {comma_list(n.address for n in short)} is about to expire."
-    return lock_step(StepKind.LOCK, short, text)
+    reason = f"The lock on {comma_list(node.address for node in expiring)} is about to expire."
+    return lock_step(StepKind.LOCK, expiring, reason)
 
 
 def quorum_lock_step(
     observation: ClusterObservation, policy: Policy, health: ClusterHealth | None = None
 ) -> Step | None:
-    """The next step towards a locked quorum of the voters; ``None``: it is locked.
+    """Return the next step that gets or keeps a quorum of voters locked, if any is possible and
+    needed. The step never changes the membership, so hooks use it too.
 
-    Hooks use this too: it keeps the votes and changes no membership. ECS protects at most as many
-    tasks as the service wants, so locks that protect no healthy vote may have to be released
-    first. An unreachable voter loses its lock only if no other is left, and never if it is green: a
-    rollback would stop it. No lock is released while it is not known who votes. If there are too
-    few slots for a quorum, the locks go where the loss of one colour would do harm.
+    Slots are limited, so locks that protect no healthy voter may have to be released first. An
+    unreachable voter loses its lock only as a last resort, and never if it's green, because a
+    rollback would stop it. No lock is released while the voters are unknown. If there are too few
+    slots for a quorum, the locks go where the loss of one colour would do harm.
     """
     voters = observation.voters
     health = health or health_of(observation, policy)
-    useful = [node for node in _voters_to_lock(observation, health) if node.task is not None]
-    held = [node for node in useful if is_locked(node, observation.at)]
-    missing = quorum(len(voters)) - len(held)
+    lockable = [
+        node for node in _list_lock_candidates(observation, health) if node.task is not None
+    ]
+    locked_voters = [node for node in lockable if is_locked(node, observation.at)]
+    missing = quorum(len(voters)) - len(locked_voters)
     if missing > 0:
-        free = observation.desired - len(locked(observation))
-        unlocked = [node for node in useful if node not in held]
-        if useless := _locks_in_the_way(observation, useful, min(missing, len(unlocked)) - free):
-            text = (
-                f"The lock on {comma_list(n.address for n in useless)} is not protecting a healthy "
+        free_slots = observation.desired - len(locked(observation))
+        unlocked = [node for node in lockable if node not in locked_voters]
+        if to_release := _locks_in_the_way(
+            observation, lockable, min(missing, len(unlocked)) - free_slots
+        ):
+            reason = (
+                f"The lock on {comma_list(node.address for node in to_release)} is not protecting a healthy "
                 "voter."
             )
-            return lock_step(StepKind.RELEASE, useless, text)
+            return lock_step(StepKind.RELEASE, to_release, reason)
         # The order matters only if we can't lock a whole quorum, because any locked quorum
         # survives when either colour is stopped.
-        if free < missing:
-            unlocked = _most_needed_first(useful, held, quorum(len(voters)))
-        chosen = unlocked[: max(0, min(missing, free))]
-        if chosen:
-            text = (
+        if free_slots < missing:
+            unlocked = _order_by_lock_priority(lockable, locked_voters, quorum(len(voters)))
+        to_lock = unlocked[: max(0, min(missing, free_slots))]
+        if to_lock:
+            reason = (
                 f"At least {quorum(len(voters))} of {len(voters)} voters (a quorum) must be locked."
             )
-            return lock_step(StepKind.LOCK, chosen, text)
+            return lock_step(StepKind.LOCK, to_lock, reason)
     return renewal_step(observation, frozenset(), policy)
 
 
 def lock_all_step(
     observation: ClusterObservation, policy: Policy, health: ClusterHealth | None = None
 ) -> Step | None:
-    """The step that locks every healthy voter that is not locked yet, as many as ECS lets us;
-    ``None``: there is no such voter, or no slot.
+    """Return a step that locks as many more healthy voters as there are free slots, or ``None``.
 
-    If a quorum is locked, it outlives the loss of all other tasks. If all voters are locked, the
-    tolerance does too.
+    Locking a quorum preserves the quorum if all other tasks stop. Locking every voter also
+    preserves the failure tolerance.
     """
-    useful = _voters_to_lock(observation, health or health_of(observation, policy))
-    unlocked = [n for n in useful if n.task is not None and not is_locked(n, observation.at)]
-    free = max(0, observation.desired - len(locked(observation)))
-    if not unlocked[:free]:
+    lockable = _list_lock_candidates(observation, health or health_of(observation, policy))
+    unlocked = [
+        node for node in lockable if node.task is not None and not is_locked(node, observation.at)
+    ]
+    free_slots = max(0, observation.desired - len(locked(observation)))
+    if not unlocked[:free_slots]:
         return None
-    text = "Locking every voter ensures that ECS stops only non-voting tasks."
-    return lock_step(StepKind.LOCK, unlocked[:free], text)
+    reason = "Locking every voter ensures that ECS stops only non-voting tasks."
+    return lock_step(StepKind.LOCK, unlocked[:free_slots], reason)
 
 
 def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Node, ...]:
-    """The nodes with a lock of ours that nothing needs between deployments: those that
-    do not vote, or all of them if the votes do not follow the tasks."""
+    """Return the nodes that we've locked but that need no lock between deployments. These are the
+    non-voters, or all nodes if ``raft.reconcile`` is off."""
     return tuple(
         node
         for node in our_locks(observation)
@@ -173,30 +186,35 @@ def unlocked_votes(
     deploying: bool = False,
     why_released: str = "",
 ) -> dict[str, str]:
-    """The voters without a lock: address → why, as a clause.
+    """Map each unlocked voter's address to a clause that explains why it has no lock.
 
-    ``deploying``: a deployment is in progress, which needs only a quorum of the votes locked.
-    ``why_released``: the reason for a healthy vote, if the deployment locks as many as it can.
+    ``deploying`` means that a deployment is in progress, which needs only a quorum locked. If the
+    deployment normally locks every voter that it can, ``why_released`` is the explanation for a
+    healthy voter that is unlocked despite a free slot.
     """
     complaints = health_of(observation, policy).complaints
-    found = {}
+    reasons = {}
     for node in observation.voters:
         if is_locked(node, observation.at):
             continue
         if node.stopping:
-            found[node.address] = "AWS is stopping the task, and a lock cannot prevent that"
+            reasons[node.address] = "AWS is stopping the task, and a lock cannot prevent that"
         elif node.task is None:
-            found[node.address] = "the task has stopped"
+            reasons[node.address] = "the task has stopped"
         elif complaint := complaints.get(node.address):
-            found[node.address] = f"only healthy voters are locked, and {node.address} {complaint}"
+            reasons[node.address] = (
+                f"only healthy voters are locked, and {node.address} {complaint}"
+            )
         elif deploying and why_released and len(locked(observation)) < observation.desired:
-            found[node.address] = why_released
+            reasons[node.address] = why_released
         else:
-            found[node.address] = _why_no_lock(observation, policy, deploying)
-    return found
+            reasons[node.address] = _why_healthy_voter_unlocked(observation, policy, deploying)
+    return reasons
 
 
-def _why_no_lock(observation: ClusterObservation, policy: Policy, deploying: bool) -> str:
+def _why_healthy_voter_unlocked(
+    observation: ClusterObservation, policy: Policy, deploying: bool
+) -> str:
     protected = len(locked(observation))
     if protected >= observation.desired:
         return (
@@ -211,7 +229,7 @@ def _why_no_lock(observation: ClusterObservation, policy: Policy, deploying: boo
 
 
 def without_locks(observation: ClusterObservation, nodes: Collection[Node]) -> ClusterObservation:
-    """The observation after our locks on ``nodes`` have been released."""
+    """Return the observation as it would be after releasing our locks on ``nodes``."""
     return replace(
         observation,
         nodes=tuple(
@@ -222,43 +240,55 @@ def without_locks(observation: ClusterObservation, nodes: Collection[Node]) -> C
 
 
 def lock_step(kind: StepKind, nodes: Iterable[Node], reason: str) -> Step:
-    """The step that locks or releases all ``nodes``. Each of them must have a task."""
+    """Build one step that locks or releases all ``nodes``, each of which must have a task."""
     first, *rest = sorted(nodes, key=lambda node: node.address)
     tasks = tuple(node.task for node in (first, *rest) if node.task is not None)
     return Step(kind, first.address, first.raft_id, first.task, reason, tasks)
 
 
 def _locks_in_the_way(
-    observation: ClusterObservation, useful: list[Node], slots: int
+    observation: ClusterObservation, lockable: list[Node], needed_slots: int
 ) -> list[Node]:
-    """The nodes to release to free ``slots``: all non-voters, and as few unreachable voters as
-    possible."""
-    if slots <= 0 or observation.membership_unknown:
+    """Choose nodes to release in order to free slots for the ``lockable`` voters: all non-voters,
+    and as few unreachable voters as possible."""
+    if needed_slots <= 0 or observation.membership_unknown:
         return []
-    others = [
+    releasable = [
         node
         for node in our_locks(observation)
-        if node not in useful and not has_external_protection(node, observation.at)
+        if node not in lockable and not has_external_protection(node, observation.at)
     ]
-    no_voters = [node for node in others if node.role is not RaftRole.VOTER]
-    unreachable = [n for n in others if n.role is RaftRole.VOTER and n.colour is not Colour.GREEN]
-    return no_voters + unreachable[: max(0, slots - len(no_voters))]
+    non_voters = [node for node in releasable if node.role is not RaftRole.VOTER]
+    unreachable = [
+        node
+        for node in releasable
+        if node.role is RaftRole.VOTER and node.colour is not Colour.GREEN
+    ]
+    return non_voters + unreachable[: max(0, needed_slots - len(non_voters))]
 
 
-def _most_needed_first(useful: list[Node], held: list[Node], needed: int) -> list[Node]:
-    """The voters that are not locked yet. First come those without whom fewer than ``needed`` would
-    be left if all unlocked tasks of one colour stopped; green before blue, as a rollback stops
-    green."""
-    first: list[Node] = []
-    for lost in (Colour.GREEN, Colour.BLUE):
-        staying = sum(node.colour is not lost or node in held for node in useful)
-        unlocked = [node for node in useful if node.colour is lost and node not in held]
-        first += unlocked[: max(0, needed - staying)]
-    return first + [node for node in useful if node not in held and node not in first]
+def _order_by_lock_priority(
+    lockable: list[Node], locked_voters: list[Node], quorum_size: int
+) -> list[Node]:
+    """Return the unlocked voters in the order in which to lock them.
+
+    First come those that the quorum would need if all unlocked tasks of one colour stopped. Green
+    comes before blue, because a rollback stops green.
+    """
+    essential: list[Node] = []
+    for lost_colour in (Colour.GREEN, Colour.BLUE):
+        staying = sum(node.colour is not lost_colour or node in locked_voters for node in lockable)
+        unlocked = [
+            node for node in lockable if node.colour is lost_colour and node not in locked_voters
+        ]
+        essential += unlocked[: max(0, quorum_size - staying)]
+    return essential + [
+        node for node in lockable if node not in locked_voters and node not in essential
+    ]
 
 
-def _voters_to_lock(observation: ClusterObservation, health: ClusterHealth) -> list[Node]:
-    """The healthy voters, the leader first; if nobody is known to lead, all voters that answer."""
+def _list_lock_candidates(observation: ClusterObservation, health: ClusterHealth) -> list[Node]:
+    """Return the healthy voters, leader first, or all responsive voters if there is no leader."""
     if health.leader is None:
         return [node for node in observation.voters if node.report is not None]
     return sorted(health.healthy, key=lambda node: (node != health.leader, node.address))

@@ -1,12 +1,11 @@
-"""Holds what one iteration stores for the next: its decision, the refused steps, the unhealthy
-members, and whether anything has moved.
+"""Holds what one iteration of a handover stores for the next: its decision, the refused steps, the
+unhealthy members, and the cluster's configuration.
 
-A step is done when an observation shows it, whatever the reply was. A step that is not done is a
-*refusal*, with the reason if there was one.
+A step is done once an observation shows its effect, whatever the server replied. A step that was
+tried but isn't done is a *refusal*.
 
-A reverse handover leaves out a refused step, but only while the same nodes vote: after one change
-it may be the only right step. There is no list of known refusals, because the next server words
-them differently.
+A reverse handover avoids a refused step, but only until the voters change, because it may then be
+the only right step. Refusals aren't recognized by their text, which differs between servers.
 """
 
 from __future__ import annotations
@@ -21,8 +20,8 @@ from quorumshift.domain.handover.locks import RENEW_BELOW, locked, our_locks
 from quorumshift.domain.handover.steps import Plan, RefusedSteps, Step, StepKind
 from quorumshift.domain.serialization import stored_as
 
-_LONGEST_WHY = 300
-"""The most characters of a refusal's reason: it is part of the state of every later iteration."""
+_MAX_REASON_CHARS = 300
+"""The limit on a refusal's reason, which is stored in the state of every later iteration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,11 +43,10 @@ class Refusal:
 
     @property
     def lasted(self) -> float:
-        """For how many seconds it has been refused."""
         return self.until - self.since
 
     def text(self) -> str:
-        """Return it as a sentence."""
+        """Describe the refusal in a sentence."""
         tries = "once" if self.times == 1 else f"{self.times} times in {self.lasted:.0f} s"
         return f'The step "{self.kind} {self.address}" failed {tries} ({self.why}).'
 
@@ -64,7 +62,7 @@ class UnhealthyMember:
     votes: bool
     """Whether it is a voter."""
     since: float
-    """Since when it has been so, in epoch seconds."""
+    """When it first looked unhealthy, in epoch seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +72,7 @@ class Learner:
     address: str
     """The member's address."""
     task: str | None
-    """The ARN of the task that was admitted, or first seen there; ``None``: it had stopped."""
+    """The ARN of the task that was admitted or first seen there, or ``None`` if it had stopped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,9 +82,9 @@ class Memory:
     at: float = 0.0
     """When the last observation was, in epoch seconds."""
     configuration: tuple[str, ...] = ()
-    """The voters, learners, leader and locks at that time. It changes when something moves."""
+    """The voters, learners, leader and locks at that time, for detecting progress."""
     refusals: tuple[Refusal, ...] = ()
-    """The steps that were refused while the same nodes voted as now."""
+    """The steps that have been refused since the voters last changed."""
     unhealthy: tuple[UnhealthyMember, ...] = ()
     """The members that are not healthy."""
     removed: frozenset[str] = frozenset()
@@ -95,113 +93,129 @@ class Memory:
     passed_over: frozenset[str] = frozenset()
     """The tasks of learners that did not become fit to vote. Others are tried before them."""
     learners: tuple[Learner, ...] = ()
-    """The learners, when that was last known, and the one that was to be admitted since."""
+    """The learners in the last reliable member list, and any node that we've since tried to
+    admit."""
 
     def lasting(self, policy: Policy) -> RefusedSteps:
         """Return the steps that were refused for so long that the search should avoid them."""
-        long = policy.stabilisation_seconds
-        return frozenset((r.kind, r.address) for r in self.refusals if r.lasted >= long)
+        threshold = policy.stabilisation_seconds
+        return frozenset(
+            (refusal.kind, refusal.address)
+            for refusal in self.refusals
+            if refusal.lasted >= threshold
+        )
 
     def unreachable(self, policy: Policy) -> frozenset[str]:
-        """The voters that have been unhealthy for longer than the settle deadline."""
+        """Return the voters that have been unhealthy for longer than the settle deadline."""
         return frozenset(
-            one.address
-            for one in self.unhealthy
-            if one.votes and self.at - one.since > policy.settle_deadline_seconds
+            member.address
+            for member in self.unhealthy
+            if member.votes and self.at - member.since > policy.settle_deadline_seconds
         )
 
     def unconfirmed(self, policy: Policy) -> list[str]:
-        """The voters that have looked unhealthy only for a moment. No step relies on that yet,
-        because one late reply looks the same."""
-        long = policy.stabilisation_seconds
+        """Return the voters that have looked unhealthy for less than ``stabilisation_seconds``. No
+        step relies on that yet, because a single late response looks the same."""
+        threshold = policy.stabilisation_seconds
         return sorted(
-            one.address for one in self.unhealthy if one.votes and self.at - one.since < long
+            member.address
+            for member in self.unhealthy
+            if member.votes and self.at - member.since < threshold
         )
 
     def tried(self, step: Step) -> int:
-        """How often the step was refused."""
         return sum(
-            r.times for r in self.refusals if (r.kind, r.address) == (step.kind, step.address)
+            refusal.times
+            for refusal in self.refusals
+            if (refusal.kind, refusal.address) == (step.kind, step.address)
         )
 
     def refusals_text(self) -> str:
-        """All refusals, a sentence each; empty: there are none."""
         return " ".join(refusal.text() for refusal in self.refusals)
 
 
 def updated_memory(
-    facts: ClusterAnalysis,
+    analysis: ClusterAnalysis,
     last: Memory | None,
     step: Step | None,
-    answer: str,
+    refusal_reason: str,
     *,
     between_deployments: bool = False,
 ) -> Memory:
-    """Return the memory after this observation.
+    """Return the memory, updated with this observation and the outcome of the last step.
 
-    ``step``: what was tried since the last one. ``answer``: why it was refused; empty: it was
-    acknowledged. ``between_deployments``: a voter without a task counts as unhealthy, and not as
-    dead, because ECS's list of tasks may be a moment old.
+    ``step`` is what was tried since the last observation, and ``refusal_reason`` is empty if it was
+    accepted. If ``between_deployments`` is set, a voter without a task is tracked as unhealthy
+    instead of assumed dead, because ECS's task list may be slightly stale.
     """
-    before = last or Memory()
-    seen = facts.observation
-    now = _configuration(facts)
-    voters_changed = not facts.problems and _voters(before.configuration) != _voters(now)
-    refusals = () if voters_changed else before.refusals
+    previous = last or Memory()
+    cluster = analysis.observation
+    configuration = _configuration(analysis)
+    voters_changed = not analysis.problems and _list_voter_entries(
+        previous.configuration
+    ) != _list_voter_entries(configuration)
+    refusals = () if voters_changed else previous.refusals
     if step is not None:
-        refusals = _with_result(refusals, step, answer, facts, before)
-    unhealthy = before.unhealthy
-    if facts.known:
-        unhealthy = tuple(_unhealthy(facts, before, gone_tasks=between_deployments))
-    memory = replace(before, at=seen.at, configuration=now, refusals=refusals, unhealthy=unhealthy)
+        refusals = _update_refusals(refusals, step, refusal_reason, analysis, previous)
+    unhealthy = previous.unhealthy
+    if analysis.known:
+        unhealthy = tuple(
+            _list_unhealthy_members(analysis, previous, gone_tasks=between_deployments)
+        )
+    memory = replace(
+        previous, at=cluster.at, configuration=configuration, refusals=refusals, unhealthy=unhealthy
+    )
     return replace(
         memory,
-        removed=before.removed | _removed(seen, before, step),
-        passed_over=before.passed_over | _late_learners(memory, facts.policy),
-        learners=_learners(seen, before.learners, step),
+        removed=previous.removed | _find_removed_unhealthy_task(cluster, previous, step),
+        passed_over=previous.passed_over | _find_overdue_learners(memory, analysis.policy),
+        learners=_update_learners(cluster, previous.learners, step),
     )
 
 
-def lost_learner_step(seen: ClusterObservation, memory: Memory) -> Step | None:
-    """The step that removes an unreachable learner whose address belongs to another task by now;
-    ``None``: there is none. That task has an empty disk, and must be admitted anew."""
+def lost_learner_step(cluster: ClusterObservation, memory: Memory) -> Step | None:
+    """Return a step that removes an unreachable learner whose address now belongs to another task,
+    if there is one. The new task has an empty disk, and must be admitted as a new member."""
     for learner in memory.learners:
-        node = seen.node(learner.address)
+        node = cluster.node(learner.address)
         if node and node.task and node.task != learner.task and node.report is None:
             text = "The learner's task has stopped, and another task now uses its address."
             return Step(StepKind.REMOVE, node.address, node.raft_id, None, text)
     return None
 
 
-def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> frozenset[str]:
-    """Addresses of this colour that should not vote.
+def excluded_nodes(cluster: ClusterObservation, memory: Memory, colour: Colour) -> frozenset[str]:
+    """Return the addresses of this colour that should not become voters.
 
-    These are nodes that were removed because they were unreachable, until they answer again. In a
-    reverse handover they are also the learners that did not become fit to vote, as long as another
-    ready task can take their place.
+    Nodes that were removed for being unreachable are excluded until they respond again. For blue,
+    so are learners that failed to catch up, as long as another ready task can take their place.
     """
-    of_colour = [node for node in seen.nodes if node.colour is colour]
+    of_colour = [node for node in cluster.nodes if node.colour is colour]
     non_voters = [node for node in of_colour if node.role is not RaftRole.VOTER]
-    gone = {n.address for n in non_voters if n.task in memory.removed and not _answers(n)}
+    removed = {
+        node.address for node in non_voters if node.task in memory.removed and not _answers(node)
+    }
     if colour is Colour.GREEN:  # a rollback is better than a choice among green nodes
-        return frozenset(gone)
-    slow = {n.address for n in non_voters if n.task in memory.passed_over}
-    others = [n for n in non_voters if n.ready and n.address not in gone | slow]
-    return frozenset(gone | slow if others else gone)
+        return frozenset(removed)
+    slow = {node.address for node in non_voters if node.task in memory.passed_over}
+    alternatives = [
+        node for node in non_voters if node.ready and node.address not in removed | slow
+    ]
+    return frozenset(removed | slow if alternatives else removed)
 
 
-def is_done(step: Step, facts: ClusterAnalysis) -> bool | None:
-    """Whether the observation shows that the step is done; ``None``: it is inconclusive."""
-    seen = facts.observation
+def is_done(step: Step, analysis: ClusterAnalysis) -> bool | None:
+    """Whether the observation shows the step's effect, or ``None`` if it's inconclusive."""
+    cluster = analysis.observation
     if step.kind is StepKind.RELEASE:
-        return {node.task for node in our_locks(seen)}.isdisjoint(step.tasks)
+        return {node.task for node in our_locks(cluster)}.isdisjoint(step.tasks)
     if step.kind is StepKind.LOCK:
-        return _are_locked(step.tasks, seen, facts.policy)
+        return _are_locked(step.tasks, cluster, analysis.policy)
     if step.kind is StepKind.END:
-        return all(node.task != step.task for node in seen.nodes)
-    if facts.problems:
+        return all(node.task != step.task for node in cluster.nodes)
+    if analysis.problems:
         return None
-    node = seen.node(step.address)
+    node = cluster.node(step.address)
     role = node.role if node else RaftRole.NON_MEMBER
     if step.kind is StepKind.ADMIT:
         return node is None or role is not RaftRole.NON_MEMBER
@@ -209,115 +223,142 @@ def is_done(step: Step, facts: ClusterAnalysis) -> bool | None:
         return node is None or role is RaftRole.VOTER
     if step.kind is StepKind.REMOVE:
         return node is None or role is RaftRole.NON_MEMBER or node.raft_id != step.raft_id
-    leader = facts.health.leader
+    leader = analysis.health.leader
     return None if leader is None else leader.address == step.address
 
 
-def _are_locked(tasks: tuple[str, ...], seen: ClusterObservation, policy: Policy) -> bool:
+def _are_locked(tasks: tuple[str, ...], cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether all of these tasks that still exist have a lock that need not be renewed yet."""
-    held = {node.task: node.locked_until or 0.0 for node in locked(seen)}
-    here = {node.task for node in seen.nodes}
-    renewed_until = seen.at + policy.lock_minutes * 60 * RENEW_BELOW
-    return all(held.get(task, 0.0) > renewed_until for task in tasks if task in here)
+    expiry_by_task = {node.task: node.locked_until or 0.0 for node in locked(cluster)}
+    existing_tasks = {node.task for node in cluster.nodes}
+    renewal_cutoff = cluster.at + policy.lock_minutes * 60 * RENEW_BELOW
+    return all(
+        expiry_by_task.get(task, 0.0) > renewal_cutoff for task in tasks if task in existing_tasks
+    )
 
 
-def _with_result(
-    refusals: tuple[Refusal, ...], step: Step, answer: str, facts: ClusterAnalysis, before: Memory
+def _update_refusals(
+    refusals: tuple[Refusal, ...],
+    step: Step,
+    refusal_reason: str,
+    analysis: ClusterAnalysis,
+    previous: Memory,
 ) -> tuple[Refusal, ...]:
-    """The refusals, with this step among them if it is not done, and without it if it is."""
-    same = [r for r in refusals if (r.kind, r.address) == (step.kind, step.address)]
-    others = tuple(r for r in refusals if r not in same)
-    done = is_done(step, facts)
-    if done or (done is None and not answer):
+    """Record a refusal of ``step`` if it isn't done, or else forget its earlier refusals.
+
+    If the observation is inconclusive, the step counts as done unless it was explicitly rejected.
+    """
+    earlier = [
+        refusal
+        for refusal in refusals
+        if (refusal.kind, refusal.address) == (step.kind, step.address)
+    ]
+    others = tuple(refusal for refusal in refusals if refusal not in earlier)
+    done = is_done(step, analysis)
+    if done or (done is None and not refusal_reason):
         return others
-    why = answer or "the request was accepted, but the change has not taken effect"
+    why = refusal_reason or "the request was accepted, but the change has not taken effect"
     refusal = Refusal(
         kind=step.kind,
         address=step.address,
-        since=same[0].since if same else before.at,
-        until=facts.observation.at,
-        times=same[0].times + 1 if same else 1,
-        why=why[:_LONGEST_WHY],
+        since=earlier[0].since if earlier else previous.at,
+        until=analysis.observation.at,
+        times=earlier[0].times + 1 if earlier else 1,
+        why=why[:_MAX_REASON_CHARS],
     )
     return (*others, refusal)
 
 
-def _unhealthy(
-    facts: ClusterAnalysis, before: Memory, *, gone_tasks: bool
+def _list_unhealthy_members(
+    analysis: ClusterAnalysis, previous: Memory, *, gone_tasks: bool
 ) -> list[UnhealthyMember]:
-    """The unhealthy members. ``gone_tasks``: also voters without a task, unless AWS
-    is known to be stopping it."""
-    since = {(one.address, one.votes): one.since for one in before.unhealthy}
-    seen, found = facts.observation, []
-    for node in seen.nodes:
-        votes = node.role is RaftRole.VOTER
-        if votes:
-            unhealthy = node.address in facts.health.complaints or node.task is None
-            counts = node.task is not None or (gone_tasks and not node.stopping)
+    """List the unhealthy voters and learners that have a task, and when each problem began.
+
+    ``include_missing_tasks`` adds voters without a task, unless AWS is known to be stopping them.
+    """
+    since = {(member.address, member.votes): member.since for member in previous.unhealthy}
+    cluster, members = analysis.observation, []
+    for node in cluster.nodes:
+        is_voter = node.role is RaftRole.VOTER
+        if is_voter:
+            unhealthy = node.address in analysis.health.complaints or node.task is None
+            is_tracked = node.task is not None or (gone_tasks and not node.stopping)
         else:
-            learns = node.role is RaftRole.LEARNER
-            unhealthy = learns and bool(why_unfit(node, facts.leader, facts.policy))
-            counts = node.task is not None
-        if unhealthy and counts:
-            began = since.get((node.address, votes), seen.at)
-            found.append(UnhealthyMember(node.address, node.task, votes, began))
-    return found
+            is_learner = node.role is RaftRole.LEARNER
+            unhealthy = is_learner and bool(why_unfit(node, analysis.leader, analysis.policy))
+            is_tracked = node.task is not None
+        if unhealthy and is_tracked:
+            began = since.get((node.address, is_voter), cluster.at)
+            members.append(UnhealthyMember(node.address, node.task, is_voter, began))
+    return members
 
 
-def _removed(seen: ClusterObservation, before: Memory, step: Step | None) -> set[str]:
-    """The task that the last step removed, if it was an unhealthy voter's."""
+def _find_removed_unhealthy_task(
+    cluster: ClusterObservation, previous: Memory, step: Step | None
+) -> set[str]:
+    """Return a set with the step's task if the step removed an unhealthy voter, or an empty set."""
     if step is None or step.kind is not StepKind.REMOVE or step.task is None:
         return set()
-    node = seen.node(step.address)
+    node = cluster.node(step.address)
     if node is None or node.role is not RaftRole.NON_MEMBER:
         return set()
-    return {step.task} & {one.task for one in before.unhealthy if one.votes}
+    return {step.task} & {member.task for member in previous.unhealthy if member.votes}
 
 
-def _learners(
-    seen: ClusterObservation, before: tuple[Learner, ...], step: Step | None
+def _update_learners(
+    cluster: ClusterObservation, previous: tuple[Learner, ...], step: Step | None
 ) -> tuple[Learner, ...]:
-    known = {one.address: one.task for one in before}
+    """Pair each learner with its original task, so that a reused address can be detected later."""
+    task_by_address = {learner.address: learner.task for learner in previous}
     if step and step.kind is StepKind.ADMIT:
-        known[step.address] = step.task
-    if not seen.membership_unknown:
-        learn = (node for node in seen.nodes if node.role is RaftRole.LEARNER)
-        known = {node.address: known.get(node.address, node.task) for node in learn}
-    return tuple(Learner(address, task) for address, task in known.items())
+        task_by_address[step.address] = step.task
+    if not cluster.membership_unknown:
+        learners = (node for node in cluster.nodes if node.role is RaftRole.LEARNER)
+        task_by_address = {
+            node.address: task_by_address.get(node.address, node.task) for node in learners
+        }
+    return tuple(Learner(address, task) for address, task in task_by_address.items())
 
 
-def _late_learners(memory: Memory, policy: Policy) -> set[str]:
-    """The tasks of learners that have not been fit to vote for longer than the settle deadline."""
-    long = policy.settle_deadline_seconds
+def _find_overdue_learners(memory: Memory, policy: Policy) -> set[str]:
+    """Return the tasks of learners that have been unfit to vote beyond the settle deadline."""
+    threshold = policy.settle_deadline_seconds
     return {
-        one.task
-        for one in memory.unhealthy
-        if one.task and not one.votes and memory.at - one.since > long
+        member.task
+        for member in memory.unhealthy
+        if member.task and not member.votes and memory.at - member.since > threshold
     }
 
 
 def _answers(node: Node) -> bool:
-    """Whether a non-member answers. It has no report, so its connection count is the sign."""
+    """Whether the node responded. A non-member has no report, so check its connection count too."""
     return node.report is not None or node.connections is not None
 
 
-def _configuration(facts: ClusterAnalysis) -> tuple[str, ...]:
-    """The voters, learners, leader and locks, as strings that are only compared."""
-    seen, leader = facts.observation, facts.health.leader
-    words = [f"{n.role.value} {n.address}" for n in seen.nodes if n.role is not RaftRole.NON_MEMBER]
-    words += [f"locked {address}" for address in facts.locked]
-    words += [f"leader {leader.address}"] if leader else []
-    return tuple(sorted(words))
+def _configuration(analysis: ClusterAnalysis) -> tuple[str, ...]:
+    """List the voters, learners, leader and locks as strings, to compare between iterations."""
+    cluster, leader = analysis.observation, analysis.health.leader
+    entries = [
+        f"{node.role.value} {node.address}"
+        for node in cluster.nodes
+        if node.role is not RaftRole.NON_MEMBER
+    ]
+    entries += [f"locked {address}" for address in analysis.locked]
+    entries += [f"leader {leader.address}"] if leader else []
+    return tuple(sorted(entries))
 
 
-def _voters(configuration: tuple[str, ...]) -> list[str]:
-    return [word for word in configuration if word.startswith(RaftRole.VOTER.value)]
+def _list_voter_entries(configuration: tuple[str, ...]) -> list[str]:
+    return [entry for entry in configuration if entry.startswith(RaftRole.VOTER.value)]
 
 
 @dataclass(frozen=True, slots=True)
 class StepResult:
-    """The result of a step. ``refused``: why it was not done; empty: it was acknowledged.
-    ``copies_differ``: that is the reason, so a handover to green must roll back."""
+    """The result of a step.
+
+    ``refused`` is why the step was rejected, or empty if it was accepted. ``copies_differ`` means
+    that it was rejected because the members' data differs, so a handover to green must roll back.
+    """
 
     refused: str
     copies_differ: bool = False
@@ -353,9 +394,9 @@ class Iteration:
     began: float
     """When the first iteration observed the cluster, in epoch seconds."""
     rollback_reason: str = field(default="", metadata=stored_as("turned"))
-    """Why the goal is no longer the one that was asked for; empty: it still is."""
+    """Why the requested goal was abandoned, or an empty string."""
     stuck_since: float | None = None
-    """Since when there has been no progress, in epoch seconds; ``None``: there is progress."""
+    """When progress stopped, in epoch seconds, or ``None`` if it hasn't."""
     baked: bool = field(default=False, metadata=stored_as("rested"))
     """Whether it has paused before the quorum needs green, as the policy may require."""
     last_resort: bool = False
@@ -364,11 +405,11 @@ class Iteration:
     memory: Memory = field(default_factory=Memory)
     """Which steps were refused, and which nodes are not healthy."""
     asked_before: int = 0
-    """How often this step was refused, if there is no other way: then the next member is asked."""
+    """How often this unavoidable step has been refused, so that a retry asks the next member."""
     settle_seconds: int = 0
     """The pause before the next observation."""
     drained_seconds: int = 0
-    """For how long it has waited for blue's users, in all its pauses."""
+    """The total of all pauses for blue's users to disconnect."""
     notified: bool = field(default=False, metadata=stored_as("told"))
     """Whether the operator has been notified that the reverse handover is stuck."""
     notify: bool = field(default=False, metadata=stored_as("tell"))

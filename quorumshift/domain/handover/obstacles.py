@@ -1,4 +1,10 @@
-"""Explains why a handover cannot go on: its goal cannot be reached, or no path is safe."""
+"""Explains why a handover can't continue: its goal is unreachable, or no path is safe.
+
+A *path* is the sequence of steps to the goal, and its first row is the current state. A *cover* is
+what the locks must protect along the path: a locked quorum (``QUORUM``), a quorum that survives if
+the unlocked tasks of either colour stop (``EITHER``), or nothing (``NONE``). A *limited* node runs
+software that can't remove members or transfer leadership.
+"""
 
 from __future__ import annotations
 
@@ -33,17 +39,17 @@ Obstacle = tuple[str, str]
 """Why the handover cannot continue, and what the operator can do."""
 
 
-def goal_obstacle(facts: ClusterAnalysis, goal: Goal, policy: Policy) -> Obstacle | None:
-    """What makes the goal impossible or unsafe, whatever the path; ``None``: nothing does."""
-    observation, capabilities = facts.observation, facts.capabilities
-    lost = sorted(
+def goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Obstacle | None:
+    """Return what makes the goal impossible or unsafe on any path, or ``None``."""
+    observation, capabilities = analysis.observation, analysis.capabilities
+    stopped = sorted(
         address
         for address in goal.voters
         if (node := observation.node(address)) is None or node.task is None
     )
-    if lost:
+    if stopped:
         return (
-            f"No task is running at {comma_list(lost)} any more.",
+            f"No task is running at {comma_list(stopped)} any more.",
             "Create a new plan for the running tasks.",
         )
     if not capabilities.membership_list:
@@ -61,124 +67,137 @@ def goal_obstacle(facts: ClusterAnalysis, goal: Goal, policy: Policy) -> Obstacl
         )
     if observation.unsupported:
         return " ".join(observation.unsupported), "Then try again."
-    reported = alarms(observation)
-    if reported and to_green:
-        return " ".join(reported), "Clear the alarm, then try again."
-    if never_confirmable(observation, facts.health, policy):
+    alarm_messages = alarms(observation)
+    if alarm_messages and to_green:
+        return " ".join(alarm_messages), "Clear the alarm, then try again."
+    if never_confirmable(observation, analysis.health, policy):
         return explain_missing_list(observation, capabilities.limited_contract)
     if not goal.voters:
         return (
             "The cluster would have no voters.",
             "Check that the service's desired count is not 0.",
         )
-    return None if awaits_tasks(observation, goal) else _too_few_voters(len(goal.voters), policy)
+    return None if awaits_tasks(observation, goal) else _check_voter_count(len(goal.voters), policy)
 
 
-def _too_few_voters(size: int, policy: Policy) -> Obstacle | None:
-    if size < policy.minimum_voters:
+def _check_voter_count(voter_count: int, policy: Policy) -> Obstacle | None:
+    if voter_count < policy.minimum_voters:
         return (
-            f"The cluster would have only {counted(size, 'voter')}, but raft.minimum_voters is "
+            f"The cluster would have only {counted(voter_count, 'voter')}, but raft.minimum_voters is "
             f"{policy.minimum_voters}.",
             "Run more tasks, or lower raft.minimum_voters.",
         )
-    spare = size - quorum(size)
-    if spare < policy.tolerance:
+    tolerance = voter_count - quorum(voter_count)
+    if tolerance < policy.tolerance:
         return (
-            f"A cluster with {counted(size, 'voter')} can tolerate {counted(spare, 'failure')}, "
+            f"A cluster with {counted(voter_count, 'voter')} can tolerate {counted(tolerance, 'failure')}, "
             f"but raft.tolerance is {policy.tolerance}.",
             "Run more tasks, or lower raft.tolerance.",
         )
     return None
 
 
-def _lock_variants(situation: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
-    """What the locks should protect along the path, the best first.
+def _lock_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
+    """Yield each acceptable set of locking rules, as a planner input and a cover, strictest first.
 
-    In a handover to green a quorum must be locked, unless the policy allows less. In a reverse
-    handover less is accepted, because it would be worse to stay: green's locks outlive a stop, but
-    not for long.
+    A handover to green must keep a quorum locked, unless the policy allows less. A reverse handover
+    accepts less, because staying on green would be worse: green's locks don't last long after the
+    deployment stops.
 
-    Either way green votes only while it is locked. A rollback that stops a voter spends tolerance,
-    so only a policy that requires none, or allows unlocked votes, goes on without that.
+    In both directions, green voters must be locked, because a rollback that stops a voter reduces
+    the tolerance. That rule is only dropped if the policy requires no tolerance or allows unlocked
+    voters.
     """
-    policy = situation.policy
-    back = () if is_forward(situation) else (LockCover.EITHER,)
-    for cover in (LockCover.QUORUM, *back):
-        yield situation, cover
+    policy = planner_input.policy
+    reverse_covers = () if is_forward(planner_input) else (LockCover.EITHER,)
+    for cover in (LockCover.QUORUM, *reverse_covers):
+        yield planner_input, cover
     if policy.allow_unlocked or not policy.tolerance:
-        less = (LockCover.EITHER, LockCover.NONE) if policy.allow_unlocked else back
-        for cover in (LockCover.QUORUM, *less):
-            yield replace(situation, unlocked_green=True), cover
+        weaker_covers = (
+            (LockCover.EITHER, LockCover.NONE) if policy.allow_unlocked else reverse_covers
+        )
+        for cover in (LockCover.QUORUM, *weaker_covers):
+            yield replace(planner_input, unlocked_green=True), cover
 
 
-def _has_path(situation: PlannerInput) -> bool:
-    return any(find_path(*variant) is not None for variant in _lock_variants(situation))
+def _has_path(planner_input: PlannerInput) -> bool:
+    return any(find_path(*variant) is not None for variant in _lock_variants(planner_input))
 
 
-def search_variants(situation: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
-    """Yield the variants in which to search for a path, the best first.
+def search_variants(planner_input: PlannerInput) -> Iterator[tuple[PlannerInput, LockCover]]:
+    """Yield each planner input and cover with which to search for a path, best first.
 
-    Some Rafts admit nobody while a voter is disconnected. A reverse handover tries all the same if
-    there is no other path: a voter that does not answer us may be connected to the others, as a
-    frozen node is to etcd. A handover to green rolls back instead.
+    Some servers admit no new member while a voter is disconnected. A reverse handover tries anyway
+    if there is no other path, because a voter that doesn't respond to us may still be connected to
+    its peers, as a frozen etcd node is. A handover to green rolls back instead.
     """
-    unreachable = any(
-        node.address not in situation.healthy for node in situation.observation.voters
+    has_unhealthy_voter = any(
+        node.address not in planner_input.healthy for node in planner_input.observation.voters
     )
-    strict = situation.capabilities.joins_need_every_voter
-    for variant, cover in _lock_variants(situation):
+    needs_every_voter = planner_input.capabilities.joins_need_every_voter
+    for variant, cover in _lock_variants(planner_input):
         yield variant, cover
-        if unreachable and strict and not is_forward(situation):
+        if has_unhealthy_voter and needs_every_voter and not is_forward(planner_input):
             yield replace(variant, assume_admission=True), cover
 
 
-def plan_without_path(situation: PlannerInput) -> Plan:
+def plan_without_path(planner_input: PlannerInput) -> Plan:
     """Return the plan if there is no path: wait for something, or give up.
 
     The votes stay locked meanwhile. Only a blocked handover to green gives up at once: it is better
     to roll back, and the reverse handover takes the locks that it needs.
     """
-    here = present_row(situation)
-    needs_green = not here.quorum_without_green
-    wait = _what_may_come(situation)
-    if wait or not is_forward(situation):
-        lock = situation.quorum_lock_step()
+    current_row = present_row(planner_input)
+    needs_green = not current_row.quorum_without_green
+    wait_reason = _explain_temporary_obstacle(planner_input)
+    if wait_reason or not is_forward(planner_input):
+        lock = planner_input.quorum_lock_step()
         if lock:
-            return Plan(PlanDecision.STEP, lock, lock.reason, "", (here,), needs_green)
-    if wait:
-        return Plan(PlanDecision.WAIT, None, wait, "", (here,), needs_green)
+            return Plan(PlanDecision.STEP, lock, lock.reason, "", (current_row,), needs_green)
+    if wait_reason:
+        return Plan(PlanDecision.WAIT, None, wait_reason, "", (current_row,), needs_green)
     # One observation may mistake our lock for somebody else's: ECS may show a lock's record
-    # earlier or later than the lock. So it waits for another observation.
-    theirs = protected_by_others(situation.observation)
-    decision = PlanDecision.WAIT if theirs else PlanDecision.BLOCKED
-    return Plan(decision, None, *_blocked(situation), path=(here,), needs_green=needs_green)
+    # earlier or later than the lock. So wait for another observation.
+    external_protection = protected_by_others(planner_input.observation)
+    decision = PlanDecision.WAIT if external_protection else PlanDecision.BLOCKED
+    return Plan(
+        decision,
+        None,
+        *_diagnose_missing_path(planner_input),
+        path=(current_row,),
+        needs_green=needs_green,
+    )
 
 
-def plan_beside_goal(situation: PlannerInput, path: Rows) -> Plan:
-    """What to do at the end of a reverse handover on which other voters stay besides the goal."""
+def plan_beside_goal(planner_input: PlannerInput, path: Rows) -> Plan:
+    """Return the plan for a reverse handover that has to keep voters outside its goal.
+
+    It locks a quorum first. Then it waits if the extra voters stand in for missing blue tasks, and
+    is blocked if no blue node is able to remove them.
+    """
     lock = None
-    if not situation.no_locks:
-        lock = situation.quorum_lock_step()
+    if not planner_input.no_locks:
+        lock = planner_input.quorum_lock_step()
     needs_green = not path[0].quorum_without_green
     if lock:
         return Plan(PlanDecision.STEP, lock, lock.reason, "", path, needs_green)
-    extra_voters = comma_list(sorted(situation.extra_voters))
-    goal = comma_list(sorted(situation.goal.voters))
-    if missing_voters(situation):
-        verb = "remains a voter" if len(situation.extra_voters) == 1 else "remain voters"
+    extra_voters = comma_list(sorted(planner_input.extra_voters))
+    goal = comma_list(sorted(planner_input.goal.voters))
+    if missing_voters(planner_input):
+        verb = "remains a voter" if len(planner_input.extra_voters) == 1 else "remain voters"
         reason = (
-            f"{missing_tasks_text(situation)} In the meantime, {extra_voters} {verb} alongside "
+            f"{missing_tasks_text(planner_input)} In the meantime, {extra_voters} {verb} alongside "
             f"{goal}."
         )
         return Plan(PlanDecision.WAIT, None, reason, "", path, needs_green)
     reason = (
         f"{extra_voters} remains a voter alongside {goal}, because a leader cannot remove itself "
-        f"and {_missing_calls(situation)}."
+        f"and {_describe_limited_nodes(planner_input)}."
     )
-    held = situation.extra_voters <= situation.facts.locked
+    are_locked = planner_input.extra_voters <= planner_input.facts.locked
     when = (
         f"Before the lock on {extra_voters} expires"
-        if held
+        if are_locked
         else f"While {extra_voters} is still running"
     )
     advice = (
@@ -188,120 +207,133 @@ def plan_beside_goal(situation: PlannerInput, path: Rows) -> Plan:
     return Plan(PlanDecision.BLOCKED, None, reason, advice, path, needs_green)
 
 
-def _what_may_come(situation: PlannerInput) -> str:
-    """What could open a path without our help; empty: nothing."""
-    if awaits_election(situation):
-        leader = situation.facts.leader.address
+def _explain_temporary_obstacle(planner_input: PlannerInput) -> str:
+    """Return a reason to wait if an election, a voter's recovery or a new task could open a path.
+    Otherwise, return an empty string."""
+    if awaits_election(planner_input):
+        leader = planner_input.facts.leader.address
         return f"Waiting for the leader {leader} to stop, which will trigger an election."
-    if _has_path(replace(situation, assume_recovery=True)):
+    if _has_path(replace(planner_input, assume_recovery=True)):
         return (
             "The handover cannot currently meet the [raft] safety "
-            f"settings{voter_complaints(situation)}."
+            f"settings{voter_complaints(planner_input)}."
         )
-    if awaits_tasks(situation.observation, situation.goal):
-        return missing_tasks_text(situation)
+    if awaits_tasks(planner_input.observation, planner_input.goal):
+        return missing_tasks_text(planner_input)
     return ""
 
 
-def _blocked(situation: PlannerInput) -> Obstacle:
+def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
     """Find what blocks a path, by searching again without each constraint."""
-    learners = situation.capabilities.learners_at_a_time or 1
-    able = replace(
-        situation.capabilities, removal=True, leadership_transfer=True, learners_at_a_time=learners
+    learners = planner_input.capabilities.learners_at_a_time or 1
+    full_capabilities = replace(
+        planner_input.capabilities,
+        removal=True,
+        leadership_transfer=True,
+        learners_at_a_time=learners,
     )
-    if limited_nodes(situation.observation) and _only_capabilities_lack(situation):
+    if limited_nodes(planner_input.observation) and _is_blocked_by_limited_nodes(planner_input):
         return (
-            f"The handover cannot continue because {_missing_calls(situation)}.",
+            f"The handover cannot continue because {_describe_limited_nodes(planner_input)}.",
             "Deploy a version of the service that supports member removal and leadership transfer.",
         )
-    with_all_calls = replace(situation, capabilities=able, unlocked_green=True)
-    if situation.capabilities != able and _has_path(with_all_calls):
-        return _what_the_raft_lacks(situation)
-    if find_path(situation, LockCover.NONE) is not None:
-        others = protected_by_others(situation.observation)
-        remedy = "Remove that protection" if others else "Increase the desired count"
+    capable_input = replace(planner_input, capabilities=full_capabilities, unlocked_green=True)
+    if planner_input.capabilities != full_capabilities and _has_path(capable_input):
+        return _explain_missing_capabilities(planner_input)
+    if find_path(planner_input, LockCover.NONE) is not None:
+        external_protection = protected_by_others(planner_input.observation)
+        remedy = "Remove that protection" if external_protection else "Increase the desired count"
         return (
             "The handover cannot keep both a quorum and every green voter locked. ECS limits "
-            f"protected tasks to the desired count ({situation.observation.desired}){others}.",
+            f"protected tasks to the desired count ({planner_input.observation.desired}){external_protection}.",
             f"{remedy}, or set raft.allow_unlocked to continue without these locks.",
         )
-    floor = min(present_row(situation).tolerance, situation.policy.tolerance)
+    min_tolerance = min(present_row(planner_input).tolerance, planner_input.policy.tolerance)
     return (
         "The handover cannot maintain a failure tolerance of "
-        f"{floor}{voter_complaints(situation)}.",
+        f"{min_tolerance}{voter_complaints(planner_input)}.",
         "Restore the unhealthy voters, or lower raft.tolerance.",
     )
 
 
-def _what_the_raft_lacks(situation: PlannerInput) -> Obstacle:
-    """Why there is no path, though a Raft with all calls would have one."""
-    capabilities, policy = situation.capabilities, situation.policy
+def _explain_missing_capabilities(planner_input: PlannerInput) -> Obstacle:
+    """Explain which missing server features block the handover, and how to work around them."""
+    capabilities, policy = planner_input.capabilities, planner_input.policy
     if not capabilities.removal:
         return (
             f"{capabilities.name} does not support member removal, which the handover requires.",
             "Deploy a version of the service that supports member removal.",
         )
-    lacks = []
+    limitations = []
     if not capabilities.learners_at_a_time:
-        lacks.append("does not support learners (a new voter counts as failed until it catches up)")
+        limitations.append(
+            "does not support learners (a new voter counts as failed until it catches up)"
+        )
     if not capabilities.leadership_transfer:
-        lacks.append(
+        limitations.append(
             "cannot transfer leadership (the leader must be stopped while it is still a voter)"
         )
-    why = f"{capabilities.name} {and_list(lacks)}"
-    if others := protected_by_others(situation.observation):
-        return f"{why}{others}.", "Remove that protection, or wait until it expires."
-    # With one vote that does not count; and fewer than four tasks leave no lock to spare.
-    enough = max(4, 2 * policy.tolerance + 2)
-    advice = f"Run at least {enough} healthy voters"
-    lower = replace(situation, policy=replace(policy, tolerance=max(0, policy.tolerance - 1)))
-    if _has_path(lower):
-        advice += f", or lower raft.tolerance to {lower.policy.tolerance}"
-    kept = f"a failure tolerance of {policy.tolerance} while keeping a quorum of voters locked"
+    why = f"{capabilities.name} {and_list(limitations)}"
+    if external_protection := protected_by_others(planner_input.observation):
+        return f"{why}{external_protection}.", "Remove that protection, or wait until it expires."
+    # Allow for one voter that briefly counts as failed. Fewer than four tasks leave no spare lock.
+    required_voters = max(4, 2 * policy.tolerance + 2)
+    advice = f"Run at least {required_voters} healthy voters"
+    relaxed_input = replace(
+        planner_input, policy=replace(policy, tolerance=max(0, policy.tolerance - 1))
+    )
+    if _has_path(relaxed_input):
+        advice += f", or lower raft.tolerance to {relaxed_input.policy.tolerance}"
+    requirement = (
+        f"a failure tolerance of {policy.tolerance} while keeping a quorum of voters locked"
+    )
     return (
-        f"{why}. As a result, the handover cannot maintain {kept}{voter_complaints(situation)}.",
+        f"{why}. As a result, the handover cannot maintain {requirement}{voter_complaints(planner_input)}.",
         f"{advice}.",
     )
 
 
-def _missing_calls(situation: PlannerInput) -> str:
-    limited = limited_nodes(situation.observation)
-    lack = "lacks" if len(limited) == 1 else "lack"
-    return f"{and_list(limited)} {lack} {and_list(situation.capabilities.limited_contract.lacks)}"
+def _describe_limited_nodes(planner_input: PlannerInput) -> str:
+    """Return a clause that names the limited nodes and the operations that they lack."""
+    limited = limited_nodes(planner_input.observation)
+    verb = "lacks" if len(limited) == 1 else "lack"
+    return (
+        f"{and_list(limited)} {verb} {and_list(planner_input.capabilities.limited_contract.lacks)}"
+    )
 
 
-def _only_capabilities_lack(situation: PlannerInput) -> bool:
+def _is_blocked_by_limited_nodes(planner_input: PlannerInput) -> bool:
     """Whether there is no path only because some nodes have limited capabilities."""
-    capable = find_path(replace(situation, assume_fully_capable=True), LockCover.NONE)
-    return capable is not None and find_path(situation, LockCover.NONE) is None
+    path_if_capable = find_path(replace(planner_input, assume_fully_capable=True), LockCover.NONE)
+    return path_if_capable is not None and find_path(planner_input, LockCover.NONE) is None
 
 
-def missing_tasks_text(situation: PlannerInput) -> str:
-    """Which tasks are still missing, and why."""
-    have, want = len(situation.goal.voters), situation.observation.desired_voters
-    colour = Colour.GREEN if is_forward(situation) else Colour.BLUE
-    tried = [
+def missing_tasks_text(planner_input: PlannerInput) -> str:
+    """Explain why the goal has too few voters: tasks haven't started yet, or are unusable."""
+    available, desired = len(planner_input.goal.voters), planner_input.observation.desired_voters
+    colour = Colour.GREEN if is_forward(planner_input) else Colour.BLUE
+    excluded = [
         node.address
-        for node in situation.observation.nodes
-        if node.colour is colour and node.task and node.address not in situation.goal.voters
+        for node in planner_input.observation.nodes
+        if node.colour is colour and node.task and node.address not in planner_input.goal.voters
     ]
-    if not tried:
-        return f"Waiting for ECS to start the {colour} tasks ({have} of {want} so far)."
+    if not excluded:
+        return f"Waiting for ECS to start the {colour} tasks ({available} of {desired} so far)."
     other_clusters = foreign_nodes_text(
-        node for node in situation.observation.nodes if node.address in tried
+        node for node in planner_input.observation.nodes if node.address in excluded
     )
     if other_clusters:
-        return f"Only {have} of {want} {colour} tasks can become voters: {other_clusters}."
-    them = "that task" if len(tried) == 1 else "those tasks"
+        return f"Only {available} of {desired} {colour} tasks can become voters: {other_clusters}."
+    task_phrase = "that task" if len(excluded) == 1 else "those tasks"
     return (
-        f"Only {have} of {want} {colour} tasks can become voters, because "
-        f"{and_list(sorted(tried))} did not respond or catch up. Stop {them} so that ECS starts "
+        f"Only {available} of {desired} {colour} tasks can become voters, because "
+        f"{and_list(sorted(excluded))} did not respond or catch up. Stop {task_phrase} so that ECS starts "
         "replacements."
     )
 
 
-def voter_complaints(situation: PlannerInput) -> str:
-    """What is wrong with the unhealthy voters, in brackets; empty: nothing."""
-    complaints = situation.facts.health.complaints
+def voter_complaints(planner_input: PlannerInput) -> str:
+    """Return the unhealthy voters' problems in parentheses, or an empty string."""
+    complaints = planner_input.facts.health.complaints
     texts = "; ".join(f"{address} {text}" for address, text in complaints.items())
     return f" ({texts})" if texts else ""

@@ -1,4 +1,10 @@
-"""Translates between nodes and the search: nodes into groups, and operations into steps."""
+"""Translates between the cluster and the search: nodes into groups, and operations into steps.
+
+The search only counts interchangeable nodes, in *groups*. This module picks a real node for each
+operation, and builds a *path*: one row for the current state, and one for the state after each
+step. The *goal* is the set of nodes that should vote in the end, and the *cover* is what the locks
+must protect on the way. A *fully capable* leader can remove members and transfer leadership.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +30,7 @@ from quorumshift.domain.handover.search.space import search
 from quorumshift.domain.handover.steps import Goal, LockCover, PathRow, RefusedSteps, Step, StepKind
 
 Key = tuple[bool, Colour, bool, bool, bool, bool, tuple[StepKind, ...], bool]
-"""What distinguishes the groups of the search: the fields of a ``NodeGroup`` but its size."""
+"""The fields of a ``NodeGroup`` in order, except its size. Nodes with equal keys form a group."""
 
 
 Rows = tuple[PathRow, ...]
@@ -56,8 +62,7 @@ _WHY_END = (
     "This node is the leader, and the server cannot transfer leadership. Stopping the task "
     "triggers an election, and writes pause until one of the other voters wins."
 )
-_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
-"""Steps after which others vote or lead."""
+_VOTER_OR_LEADER_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
 
 
 @dataclass(frozen=True)
@@ -68,9 +73,9 @@ class PlannerInput:
     facts: ClusterAnalysis
     goal: Goal
     capabilities: Capabilities
-    """The capabilities in the facts, or assumed ones."""
+    """The server's real capabilities, or assumed ones."""
     policy: Policy
-    """The policy in the facts, or a relaxed one."""
+    """The configured policy, or a relaxed one."""
     extra_voters: frozenset[str] = frozenset()
     """Addresses of voters that keep their vote besides the goal."""
     refused: RefusedSteps = frozenset()
@@ -78,7 +83,7 @@ class PlannerInput:
     assume_recovery: bool = False
     """Count unhealthy voters as healthy if they have a task."""
     assume_fully_capable: bool = False
-    """Take every node for fully capable."""
+    """Treat every node as fully capable."""
     assume_admission: bool = False
     """Expect that the Raft admits a node while a voter is unhealthy, despite its capabilities."""
     unlocked_green: bool = False
@@ -86,7 +91,6 @@ class PlannerInput:
 
     @property
     def observation(self) -> ClusterObservation:
-        """The observation that the facts come from."""
         return self.facts.observation
 
     @cached_property
@@ -96,13 +100,13 @@ class PlannerInput:
 
     @property
     def fully_capable(self) -> frozenset[str]:
-        """See ``ClusterAnalysis.fully_capable``; with ``assume_fully_capable``, every node."""
-        facts = self.facts
-        return frozenset(facts.nodes) if self.assume_fully_capable else facts.fully_capable
+        """The addresses of the nodes that are, or are assumed to be, fully capable."""
+        analysis = self.facts
+        return frozenset(analysis.nodes) if self.assume_fully_capable else analysis.fully_capable
 
     @property
     def healthy(self) -> frozenset[str]:
-        """See ``ClusterAnalysis.healthy``; with ``assume_recovery``, every node that has a task."""
+        """The addresses whose votes count or would count, including any assumed to recover."""
         return self.facts.running if self.assume_recovery else self.facts.healthy
 
     @cached_property
@@ -112,15 +116,15 @@ class PlannerInput:
         for node in self.facts.nodes.values():
             wanted = node.address in self.wanted
             if node.role is RaftRole.VOTER or node.address in self.facts.locked or wanted:
-                groups.setdefault(self._key(node), []).append(node)
+                groups.setdefault(self._build_group_key(node), []).append(node)
         return tuple((key, tuple(groups[key])) for key in sorted(groups))
 
     def problem(self, cover: LockCover) -> Problem:
-        """The input of the search, without its start state."""
-        refused = any(key[-2] for key, _ in self.groups)
+        """Build the search's input, except for its start state."""
+        has_refusals = any(key[-2] for key, _ in self.groups)
         return Problem(
             groups=tuple(NodeGroup(*key, size=len(nodes)) for key, nodes in self.groups),
-            budget=self._budget,
+            budget=self._lock_budget,
             tolerance=self.policy.tolerance,
             minimum_voters=self.policy.minimum_voters,
             learners=self.capabilities.learners_at_a_time,
@@ -132,40 +136,44 @@ class PlannerInput:
             removal=self.capabilities.removal,
             strict=self.capabilities.joins_need_every_voter and not self.assume_admission,
             cover=cover,
-            here=tuple(counts.voters for counts in self.start()) if refused else (),
+            here=tuple(counts.voters for counts in self.start()) if has_refusals else (),
             released_tasks_stop=not is_forward(self),
             locks_green=cover is not LockCover.NONE and not self.unlocked_green,
         )
 
     @property
     def no_locks(self) -> bool:
-        """Whether ECS has refused locks for so long that the planner counts on no further one."""
+        """Whether ECS has refused locks for so long that the planner doesn't count on any more."""
         return any(kind is StepKind.LOCK for kind, _ in self.refused)
 
     @property
-    def _budget(self) -> int:
+    def _lock_budget(self) -> int:
+        """How many tasks can be locked at once: the desired count, unless ECS is refusing locks."""
         desired = self.observation.desired
         return min(desired, len(self.facts.locked)) if self.no_locks else desired
 
     def start(self) -> list[Counts]:
-        """Where the search starts: for each group, how many of it vote and are locked."""
+        """Count each group's voters, locked voters and locked non-voters, to start the search
+        from."""
         return [
             Counts(
-                voters=len(voting := [n for n in nodes if n.role is RaftRole.VOTER]),
+                voters=len(voting := [node for node in nodes if node.role is RaftRole.VOTER]),
                 locked=self._count_locked(voting),
-                others=self._count_locked(n for n in nodes if n.role is not RaftRole.VOTER),
+                others=self._count_locked(
+                    node for node in nodes if node.role is not RaftRole.VOTER
+                ),
             )
             for _, nodes in self.groups
         ]
 
     def quorum_lock_step(self) -> Step | None:
-        """Return the next step towards a locked quorum; ``None``: it is locked."""
+        """Return the next step that gets or keeps a quorum of voters locked, if there is one."""
         return quorum_lock_step(self.observation, self.policy, self.facts.health)
 
     def _count_locked(self, nodes: Iterable[Node]) -> int:
         return sum(node.address in self.facts.locked for node in nodes)
 
-    def _key(self, node: Node) -> Key:
+    def _build_group_key(self, node: Node) -> Key:
         wanted = node.address in self.wanted
         return (
             wanted,
@@ -175,181 +183,210 @@ class PlannerInput:
             wanted and node.role is RaftRole.LEARNER,
             node.address == self.facts.leader.address,
             node.address in self.fully_capable,
-            self._refused_for(node),
+            self._list_refused_kinds(node),
             has_external_protection(node, self.observation.at),
         )
 
-    def _refused_for(self, node: Node) -> tuple[StepKind, ...]:
-        """The steps on this node to avoid. If two admissions were refused, all would be."""
+    def _list_refused_kinds(self, node: Node) -> tuple[StepKind, ...]:
+        """Return the membership steps to avoid for this node. If the server has refused to admit
+        two nodes, assume that it would refuse them all."""
         kinds = {kind for kind, address in self.refused if address == node.address}
         if sum(kind is StepKind.ADMIT for kind, _ in self.refused) > 1:
             kinds.add(StepKind.ADMIT)
         return tuple(sorted(kinds - {StepKind.LOCK, StepKind.RELEASE}))
 
 
-def is_forward(situation: PlannerInput) -> bool:
-    """Whether green should vote. Else it is a reverse handover, or a change within blue."""
-    return any(situation.facts.nodes[at].colour is Colour.GREEN for at in situation.goal.voters)
+def is_forward(planner_input: PlannerInput) -> bool:
+    """Whether the goal is green. Otherwise, this is a reverse handover or a change within blue."""
+    return any(
+        planner_input.facts.nodes[address].colour is Colour.GREEN
+        for address in planner_input.goal.voters
+    )
 
 
-def awaits_election(situation: PlannerInput) -> bool:
-    """Whether the leader's task is stopping, and leadership cannot be moved before."""
-    return situation.facts.leader.task is None and not situation.capabilities.leadership_transfer
+def awaits_election(planner_input: PlannerInput) -> bool:
+    """Whether the leader's task is stopping, and the server can't transfer leadership first."""
+    return (
+        planner_input.facts.leader.task is None
+        and not planner_input.capabilities.leadership_transfer
+    )
 
 
-def missing_voters(situation: PlannerInput) -> int:
-    """How many voters the goal is short of what the policy requires, because ECS has not started
-    all of its tasks yet."""
-    policy = situation.policy
+def missing_voters(planner_input: PlannerInput) -> int:
+    """Return how many more voters the goal needs to meet the policy, up to the desired number. They
+    are missing because ECS hasn't started all of the tasks yet."""
+    policy = planner_input.policy
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
-    return max(0, min(situation.observation.desired_voters, required) - len(situation.goal.voters))
+    return max(
+        0, min(planner_input.observation.desired_voters, required) - len(planner_input.goal.voters)
+    )
 
 
-def extra_voter_choices(situation: PlannerInput) -> list[frozenset[str]]:
-    """Which voters could keep their vote besides the goal, in a reverse handover; the best choice
-    first.
+def extra_voter_choices(planner_input: PlannerInput) -> list[frozenset[str]]:
+    """List the sets of voters that a reverse handover could keep besides its goal, best first.
 
-    If the goal is short of voters, others stand in for the missing ones. If nobody in the goal can
-    remove the last of the others, one stays that can.
+    If the goal has too few voters, others stand in for the missing ones. If no node in the goal can
+    remove the last outside voter, one fully capable voter stays.
     """
-    others = healthy_others(situation)
-    if is_forward(situation) or not others:
+    others = healthy_others(planner_input)
+    if is_forward(planner_input) or not others:
         return []
-    if missing := missing_voters(situation):
+    if missing := missing_voters(planner_input):
         return [frozenset(others[:missing])]
-    if not last_removal_impossible(situation.observation, situation.goal):
+    if not last_removal_impossible(planner_input.observation, planner_input.goal):
         return []
-    return [frozenset({address}) for address in others if address in situation.fully_capable]
+    return [frozenset({address}) for address in others if address in planner_input.fully_capable]
 
 
-def healthy_others(situation: PlannerInput) -> list[str]:
-    """The healthy voters outside the goal, the best to keep first: those that can remove members,
-    then the leader, then those whose tasks are locked."""
-    leader = situation.facts.leader.address
-    voters = {node.address for node in situation.observation.voters}
-    order = [
-        (at not in situation.fully_capable, at != leader, at not in situation.facts.locked, at)
-        for at in (situation.healthy & voters) - situation.goal.voters
+def healthy_others(planner_input: PlannerInput) -> list[str]:
+    """Return the healthy voters outside the goal, the best to keep first: those that can remove
+    members, then the leader, then those whose tasks are locked."""
+    leader = planner_input.facts.leader.address
+    voters = {node.address for node in planner_input.observation.voters}
+    sort_keys = [
+        (
+            address not in planner_input.fully_capable,
+            address != leader,
+            address not in planner_input.facts.locked,
+            address,
+        )
+        for address in (planner_input.healthy & voters) - planner_input.goal.voters
     ]
-    return [address for *_, address in sorted(order)]
+    return [address for *_, address in sorted(sort_keys)]
 
 
-def find_path(situation: PlannerInput, cover: LockCover = LockCover.QUORUM) -> Rows | None:
-    """The best path; its first row is the present. ``None``: there is no path."""
-    operations = search(situation.problem(cover), situation.start())
-    return None if operations is None else _PathWriter(situation, cover).write(operations)
+def find_path(planner_input: PlannerInput, cover: LockCover = LockCover.QUORUM) -> Rows | None:
+    """Return the best path, starting with the current state, or ``None`` if there is no path."""
+    operations = search(planner_input.problem(cover), planner_input.start())
+    return None if operations is None else _PathWriter(planner_input, cover).write(operations)
 
 
-def present_row(situation: PlannerInput) -> PathRow:
-    """The path's first row: the cluster's current state."""
-    return _PathWriter(situation).row(None)
+def present_row(planner_input: PlannerInput) -> PathRow:
+    """Return the cluster's current state, as the first row of a path."""
+    return _PathWriter(planner_input).row(None)
 
 
 class _PathWriter:
-    """Follows the operations, chooses the node for each, and writes a row after each step."""
+    """Simulates the search's operations on real nodes, and records a row after each step."""
 
-    def __init__(self, situation: PlannerInput, cover: LockCover = LockCover.QUORUM) -> None:
-        self.situation = situation
+    def __init__(self, planner_input: PlannerInput, cover: LockCover = LockCover.QUORUM) -> None:
+        self.planner_input = planner_input
         self.cover = cover
-        nodes = situation.observation.nodes
+        nodes = planner_input.observation.nodes
         self.voters = {node.address for node in nodes if node.role is RaftRole.VOTER}
         self.learners = {node.address for node in nodes if node.role is RaftRole.LEARNER}
-        self.locked = set(situation.facts.locked)
-        self.leader = situation.facts.leader.address
-        self.healthy = situation.healthy
+        self.locked = set(planner_input.facts.locked)
+        self.leader = planner_input.facts.leader.address
+        self.healthy = planner_input.healthy
         self.rows: list[PathRow] = []
-        self._emptied: set[str] = set()
+        self._next_removal_zones: set[str] = set()
 
     def write(self, operations: Sequence[Operation]) -> Rows:
-        """A row for each operation. Locks that follow each other share one, and so do releases."""
+        """Build the path's rows. Consecutive locks share one row, and so do consecutive
+        releases."""
         self.rows.append(self.row(None))
-        done = 0
-        for move, some in groupby(operations, key=lambda operation: operation.move):
-            same = list(some)
-            self._note_next_removal(operations[done:])
-            done += len(same)
+        position = 0
+        for move, consecutive in groupby(operations, key=lambda operation: operation.move):
+            batch = list(consecutive)
+            self._note_next_removal(operations[position:])
+            position += len(batch)
             if move in (Move.LOCK, Move.RELEASE):
-                self._lock_or_release(move, same)
+                self._lock_or_release(move, batch)
                 continue
-            for operation in same:
-                self._remove_leftovers()
+            for operation in batch:
+                self._remove_unwanted_learners()
                 self._change(operation)
-        self._remove_leftovers()
+        self._remove_unwanted_learners()
         return tuple(self.rows)
 
     def _lock_or_release(self, move: Move, operations: Sequence[Operation]) -> None:
+        """Toggle the lock of one node for each operation, and record them all as one step."""
         nodes = []
         for operation in operations:
-            locked = move is Move.RELEASE
-            node = self._pick(operation.group, voting=operation.voting, locked=locked)
+            is_locked_now = move is Move.RELEASE
+            node = self._pick_node(operation.group, voting=operation.voting, locked=is_locked_now)
             self.locked ^= {node.address}
             nodes.append(node)
         if move is Move.LOCK:
-            green = all(node.colour is Colour.GREEN for node in nodes)
-            why = _WHY_LOCK_GREEN if green else _WHY_LOCK[self.cover]
-            self._add(lock_step(StepKind.LOCK, nodes, why))
+            all_green = all(node.colour is Colour.GREEN for node in nodes)
+            why = _WHY_LOCK_GREEN if all_green else _WHY_LOCK[self.cover]
+            self._add_row(lock_step(StepKind.LOCK, nodes, why))
         else:
-            self._add(lock_step(StepKind.RELEASE, nodes, _WHY_RELEASE[self.cover]))
+            self._add_row(lock_step(StepKind.RELEASE, nodes, _WHY_RELEASE[self.cover]))
 
-    def _remove_leftovers(self) -> None:
-        if self.leader not in self.situation.fully_capable:
+    def _remove_unwanted_learners(self) -> None:
+        """Add a removal for each learner outside the goal, if the leader can remove it."""
+        if self.leader not in self.planner_input.fully_capable:
             return
-        for address in sorted(self.learners - self.situation.wanted):
-            if (StepKind.REMOVE, address) in self.situation.refused:
+        for address in sorted(self.learners - self.planner_input.wanted):
+            if (StepKind.REMOVE, address) in self.planner_input.refused:
                 continue
             self.learners.discard(address)
             self._step(StepKind.REMOVE, address, "This learner is no longer needed.")
 
     def _change(self, operation: Operation) -> None:
+        """Apply a membership change or a leadership transfer, and record its steps."""
         if operation.move is Move.PROMOTE:
-            node = self._pick(operation.group, voting=False, locked=operation.locked)
-            self._admit(node.address)
+            node = self._pick_node(operation.group, voting=False, locked=operation.locked)
+            self._admit_learners(node.address)
             self.learners.discard(node.address)
             self.voters.add(node.address)
             self._step(
-                StepKind.PROMOTE, node.address, f"The learner becomes a voter. {self._arithmetic()}"
+                StepKind.PROMOTE,
+                node.address,
+                f"The learner becomes a voter. {self._describe_quorum()}",
             )
         elif operation.move is Move.JOIN:
-            node = self._pick(operation.group, voting=False, locked=operation.locked)
+            node = self._pick_node(operation.group, voting=False, locked=operation.locked)
             self.voters.add(node.address)
             why = "The node joins directly as a voter, and counts as unhealthy until it catches up."
-            self._step_without(StepKind.ADMIT, node.address, why)
+            self._add_step_with_node_down(StepKind.ADMIT, node.address, why)
         elif operation.move is Move.ELECT:
             self._elect(operation.group)
         elif operation.move is Move.REMOVE:
-            node = self._pick(operation.group, voting=True, locked=operation.locked)
+            node = self._pick_node(operation.group, voting=True, locked=operation.locked)
             self.voters.discard(node.address)
-            why = f"{self._why_remove(node)} {self._arithmetic()}"
+            why = f"{self._why_remove(node)} {self._describe_quorum()}"
             self._step(StepKind.REMOVE, node.address, why)
         else:
-            capable = self.leader in self.situation.fully_capable
+            capable = self.leader in self.planner_input.fully_capable
             why = "is leaving the cluster" if capable else "can only add and promote members"
-            self.leader = self._next_leader(operation.group)
+            self.leader = self._pick_leader(operation.group)
             self._step(StepKind.TRANSFER, self.leader, f"The current leader {why}.")
 
     def _elect(self, group: int) -> None:
         """Stop the leader, and remove it. Any of the others may win; the rows show one of them."""
-        stopped, self.leader = self.leader, self._next_leader(group)
-        self._step_without(StepKind.END, stopped, _WHY_END)
+        stopped, self.leader = self.leader, self._pick_leader(group)
+        self._add_step_with_node_down(StepKind.END, stopped, _WHY_END)
         self.voters.discard(stopped)
-        self._step(StepKind.REMOVE, stopped, f"The member's task has stopped. {self._arithmetic()}")
+        self._step(
+            StepKind.REMOVE, stopped, f"The member's task has stopped. {self._describe_quorum()}"
+        )
 
-    def _step_without(self, kind: StepKind, address: str, reason: str) -> None:
-        """A step after which the vote of its node does not count, until the next step."""
+    def _add_step_with_node_down(self, kind: StepKind, address: str, reason: str) -> None:
+        """Record a step whose node counts as unhealthy in this row only."""
         self.healthy -= {address}
-        self._step(kind, address, f"{reason} {self._arithmetic()}")
-        self.healthy = self.situation.healthy
+        self._step(kind, address, f"{reason} {self._describe_quorum()}")
+        self.healthy = self.planner_input.healthy
 
-    def _admit(self, first: str) -> None:
-        """Admit ``first`` if it is no member yet, then others while the Raft takes learners: they
-        catch up meanwhile."""
-        slots = self.situation.capabilities.learners_at_a_time - len(self.learners)
-        others = (at for at in self.situation.facts.nodes if at in self.situation.wanted)
-        wanted = [
+    def _admit_learners(self, first: str) -> None:
+        """Admit ``first`` unless it's already a member. Fill any other learner slots with future
+        voters, so that they can catch up in the meantime."""
+        slots = self.planner_input.capabilities.learners_at_a_time - len(self.learners)
+        others = (
+            address
+            for address in self.planner_input.facts.nodes
+            if address in self.planner_input.wanted
+        )
+        candidates = [
             first,
-            *(at for at in others if (StepKind.ADMIT, at) not in self.situation.refused),
+            *(
+                address
+                for address in others
+                if (StepKind.ADMIT, address) not in self.planner_input.refused
+            ),
         ]
-        for address in wanted:
+        for address in candidates:
             if slots > 0 and address not in self.learners | self.voters:
                 self.learners.add(address)
                 self._step(
@@ -359,81 +396,100 @@ class _PathWriter:
                 )
                 slots -= 1
 
-    def _pick(self, group: int, *, voting: bool, locked: bool) -> Node:
-        """A node of the group with this role. Members come first, then those that are ready,
-        and among them the one that leaves the voters spread best over the zones: the loss of a zone
-        in the middle of a handover should cost as few votes as possible."""
-        zones = Counter(self.situation.facts.nodes[address].zone for address in self.voters)
-        sign = -1 if voting else 1
+    def _pick_node(self, group: int, *, voting: bool, locked: bool) -> Node:
+        """Choose one of the group's nodes that has this voting and lock state.
+
+        Learners come first, then ready nodes, then the node that spreads the voters best across
+        zones. Losing a zone during a handover should cost as few votes as possible.
+        """
+        voters_per_zone = Counter(
+            self.planner_input.facts.nodes[address].zone for address in self.voters
+        )
+        sign = -1 if voting else 1  # take voters from the fullest zone, and add to the emptiest
         return min(
-            self._fitting(group, voting=voting, locked=locked),
+            self._list_matching_nodes(group, voting=voting, locked=locked),
             key=lambda node: (
                 node.address not in self.learners,
                 not node.ready,
-                sign * zones[node.zone],
-                node.zone not in self._emptied,
+                sign * voters_per_zone[node.zone],
+                node.zone not in self._next_removal_zones,
             ),
         )
 
-    def _fitting(self, group: int, *, voting: bool, locked: bool) -> list[Node]:
+    def _list_matching_nodes(self, group: int, *, voting: bool, locked: bool) -> list[Node]:
         return [
             node
-            for node in self.situation.groups[group][1]
+            for node in self.planner_input.groups[group][1]
             if (node.address in self.voters) is voting and (node.address in self.locked) is locked
         ]
 
     def _note_next_removal(self, operations: Sequence[Operation]) -> None:
-        """Note the zones that the next removal may take a vote from."""
-        removal = next((one for one in operations if one.move is Move.REMOVE), None)
-        self._emptied = (
-            {node.zone for node in self._fitting(removal.group, voting=True, locked=removal.locked)}
+        """Note which zones may lose a voter next, so that ``_pick_node`` prefers them in a tie."""
+        removal = next(
+            (operation for operation in operations if operation.move is Move.REMOVE), None
+        )
+        self._next_removal_zones = (
+            {
+                node.zone
+                for node in self._list_matching_nodes(
+                    removal.group, voting=True, locked=removal.locked
+                )
+            }
             if removal
             else set()
         )
 
-    def _next_leader(self, group: int) -> str:
-        """A voter of the group, a locked one if there is any."""
-        voters = [n.address for n in self.situation.groups[group][1] if n.address in self.voters]
+    def _pick_leader(self, group: int) -> str:
+        """Return the address of one of the group's voters, preferably a locked one."""
+        voters = [
+            node.address
+            for node in self.planner_input.groups[group][1]
+            if node.address in self.voters
+        ]
         return next((address for address in voters if address in self.locked), voters[0])
 
     def _why_remove(self, node: Node) -> str:
         if node.task is None:
             return "The member's task has stopped."
-        if node.address not in self.situation.healthy:
-            complaint = self.situation.facts.health.complaints.get(node.address, "is not healthy")
+        if node.address not in self.planner_input.healthy:
+            complaint = self.planner_input.facts.health.complaints.get(
+                node.address, "is not healthy"
+            )
             return f"The voter {complaint}."
         return "This voter is no longer needed."
 
-    def _arithmetic(self) -> str:
+    def _describe_quorum(self) -> str:
         total = len(self.voters)
         spare = len(self.voters & self.healthy) - quorum(total)
         return f"The quorum will be {quorum(total)} of {total} voters, with {spare} to spare."
 
     def _step(self, kind: StepKind, address: str, reason: str) -> None:
-        node = self.situation.facts.nodes[address]
-        self._add(Step(kind, address, node.raft_id, node.task, reason))
+        node = self.planner_input.facts.nodes[address]
+        self._add_row(Step(kind, address, node.raft_id, node.task, reason))
 
-    def _add(self, step: Step) -> None:
+    def _add_row(self, step: Step) -> None:
         self.rows.append(self.row(step))
 
     def row(self, step: Step | None) -> PathRow:
-        """The cluster's state after ``step``."""
+        """Describe the simulated cluster after ``step``, which is ``None`` for the first row."""
         locked = tuple(sorted(self.locked))
         learners = tuple(sorted(self.learners))
-        learns = (
-            self.situation.capabilities.learners_at_a_time
-        )  # else new voters catch up between rows
-        if step is not None and step.kind not in _CHANGES and learns:
+        # Reuse the last row's figures if the voters are unchanged. That's wrong for a server
+        # without learners, where new voters catch up between rows.
+        learner_slots = self.planner_input.capabilities.learners_at_a_time
+        if step is not None and step.kind not in _VOTER_OR_LEADER_CHANGES and learner_slots:
             last = self.rows[-1]
             return replace(
                 last, step=step, learners=learners, locked=locked, point_of_no_return=False
             )
-        nodes = self.situation.facts.nodes
-        voting = [nodes[address].colour for address in self.voters]
+        nodes = self.planner_input.facts.nodes
+        voter_colours = [nodes[address].colour for address in self.voters]
         healthy = self.voters & self.healthy
-        fit = [nodes[address].colour for address in healthy]
-        needed = quorum(len(self.voters))
-        green = len(fit) - fit.count(Colour.GREEN) >= needed
+        healthy_colours = [nodes[address].colour for address in healthy]
+        quorum_size = quorum(len(self.voters))
+        quorum_without_green = (
+            len(healthy_colours) - healthy_colours.count(Colour.GREEN) >= quorum_size
+        )
         return PathRow(
             step=step,
             voters=tuple(sorted(self.voters)),
@@ -441,11 +497,14 @@ class _PathWriter:
             leader=self.leader,
             locked=locked,
             unhealthy=tuple(sorted(self.voters - healthy)),
-            blue=voting.count(Colour.BLUE),
-            green=voting.count(Colour.GREEN),
-            quorum=needed,
-            tolerance=len(healthy) - needed,
-            quorum_without_green=green,
-            quorum_without_blue=len(fit) - fit.count(Colour.BLUE) >= needed,
-            point_of_no_return=bool(self.rows) and self.rows[-1].quorum_without_green and not green,
+            blue=voter_colours.count(Colour.BLUE),
+            green=voter_colours.count(Colour.GREEN),
+            quorum=quorum_size,
+            tolerance=len(healthy) - quorum_size,
+            quorum_without_green=quorum_without_green,
+            quorum_without_blue=len(healthy_colours) - healthy_colours.count(Colour.BLUE)
+            >= quorum_size,
+            point_of_no_return=bool(self.rows)
+            and self.rows[-1].quorum_without_green
+            and not quorum_without_green,
         )

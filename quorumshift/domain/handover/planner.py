@@ -1,9 +1,12 @@
 """Plans the next step of a handover, on the safest path to the goal.
 
-Each iteration observes anew, plans anew and does one step. The planner keeps no state: all that
-matters is in the observation. So it makes no difference if a function dies, a step is done twice or
-a reply is lost. Following the plan reaches the goal, because each step makes the rest of the best
-path shorter (see ``search.space``).
+The *goal* is the set of nodes that should vote in the end. A *path* has one row for the current
+state, and one for the state after each step. Its *cover* is what the locks protect along the way.
+
+Each iteration observes the cluster, plans from scratch and performs one step. The planner keeps no
+state, so it doesn't matter if a Lambda function dies, a step is repeated or a response is lost.
+Following the plan reaches the goal, because each step shortens the best path (see
+``search.space``).
 """
 
 from __future__ import annotations
@@ -71,19 +74,20 @@ def plan(
     policy: Policy,
     refused: RefusedSteps = frozenset(),
 ) -> Plan:
-    """Like :func:`plan_towards`, for a caller that has only an observation."""
+    """Analyse the observation, and return the next step towards ``goal`` or a reason to wait."""
     return plan_towards(derive_facts(observation, capabilities, policy), goal, policy, refused)
 
 
 def plan_towards(
-    facts: ClusterAnalysis, goal: Goal, policy: Policy, refused: RefusedSteps = frozenset()
+    analysis: ClusterAnalysis, goal: Goal, policy: Policy, refused: RefusedSteps = frozenset()
 ) -> Plan:
-    """Return the next step towards ``goal``, or what to wait for. No observation makes it raise.
+    """Return the next step towards ``goal``, or a reason to wait or give up. Never raises, whatever
+    the observation shows.
 
-    ``policy``: that of the facts, or a relaxed one. ``refused``: steps to avoid if there is another
-    path. Otherwise they are tried again.
+    ``policy`` may be more relaxed than the analysis's. The ``refused`` steps are avoided if there
+    is another path, and retried otherwise.
     """
-    observation, needs_green = facts.observation, facts.needs_green
+    observation, needs_green = analysis.observation, analysis.needs_green
     if not goal.voters and observation.desired:
         other_clusters = foreign_nodes_text(observation.nodes)
         text = (
@@ -92,250 +96,293 @@ def plan_towards(
             else "Waiting for ECS to start the tasks."
         )
         return Plan(PlanDecision.WAIT, None, text, "", (), needs_green)
-    if obstacle := goal_obstacle(facts, goal, policy):
+    if obstacle := goal_obstacle(analysis, goal, policy):
         return Plan(PlanDecision.BLOCKED, None, *obstacle, path=(), needs_green=needs_green)
     renewal = renewal_step(observation, goal.voters, policy)
     if renewal and not any(kind is StepKind.LOCK for kind, _ in refused):
         return Plan(PlanDecision.STEP, renewal, renewal.reason, "", (), needs_green)
-    if not facts.known:
-        reason = " ".join(facts.problems) or facts.health.why_leaderless
+    if not analysis.known:
+        reason = " ".join(analysis.problems) or analysis.health.why_leaderless
         return Plan(PlanDecision.WAIT, None, reason, "", (), needs_green)
-    situation = PlannerInput(facts, goal, facts.capabilities, policy, refused=refused)
-    here = present_row(situation)
-    if here.tolerance < 0:
+    planner_input = PlannerInput(analysis, goal, analysis.capabilities, policy, refused=refused)
+    current_row = present_row(planner_input)
+    if current_row.tolerance < 0:
         # A rollback would stop a green successor, and the only voter with it.
-        successors = [] if is_forward(situation) else [facts.nodes[at] for at in goal.voters]
-        if step := urgent_step(facts, successors):
-            return Plan(PlanDecision.STEP, step, step.reason, "", (here,), needs_green)
-        reason = (
-            f"The quorum is lost{voter_complaints(situation)}. "
-            f"Healthy voters required: {here.quorum}."
+        successors = (
+            []
+            if is_forward(planner_input)
+            else [analysis.nodes[address] for address in goal.voters]
         )
-        return Plan(PlanDecision.WAIT, None, reason, "", (here,), needs_green)
-    return _plan_path(situation)
+        if step := urgent_step(analysis, successors):
+            return Plan(PlanDecision.STEP, step, step.reason, "", (current_row,), needs_green)
+        reason = (
+            f"The quorum is lost{voter_complaints(planner_input)}. "
+            f"Healthy voters required: {current_row.quorum}."
+        )
+        return Plan(PlanDecision.WAIT, None, reason, "", (current_row,), needs_green)
+    return _plan_path(planner_input)
 
 
-def fallback_goal(facts: ClusterAnalysis, goal: Goal, *, stuck: bool = True) -> Goal:
-    """Return the goal to follow after something went wrong on the way to ``goal``: the same, or
-    blue.
+def fallback_goal(analysis: ClusterAnalysis, goal: Goal, *, stuck: bool = True) -> Goal:
+    """Choose between keeping ``goal`` and returning to blue, after something has gone wrong.
 
-    ``stuck``: the plan is blocked, or has waited for too long. Otherwise a rollback was requested.
+    ``stuck`` means that the plan is blocked or has waited too long. Otherwise, a rollback was
+    requested.
 
-    Until the quorum needs green, the answer is blue. After that it is ``goal`` if green is a
-    healthy quorum that can go on, or if there is no path to blue. A blue goal stays blue, so the
-    votes never go back and forth. Without a member list or a leader the goal stays as it is.
+    Until the quorum needs green, the choice is blue, unless no blue node could remove the last
+    green voter and ``goal`` isn't blocked. After that point, it's ``goal`` if green is a healthy
+    quorum that can continue, or if there is no path to blue. A blue goal stays blue, so the votes
+    never go back and forth. Without a member list or a leader, the goal doesn't change.
     """
-    if not facts.known:
+    if not analysis.known:
         return goal
-    situation = PlannerInput(facts, goal, facts.capabilities, facts.policy)
-    if goal.voters and not is_forward(situation):
+    planner_input = PlannerInput(analysis, goal, analysis.capabilities, analysis.policy)
+    if goal.voters and not is_forward(planner_input):
         return goal
-    blue = goal_for(facts.observation, Colour.BLUE)
-    here = present_row(situation)
-    blue_alone_impossible = last_removal_impossible(facts.observation, blue)
-    if here.quorum_without_green and not blue_alone_impossible:
+    blue = goal_for(analysis.observation, Colour.BLUE)
+    current_row = present_row(planner_input)
+    blue_alone_impossible = last_removal_impossible(analysis.observation, blue)
+    if current_row.quorum_without_green and not blue_alone_impossible:
         return blue
-    onward = plan_towards(facts, goal, facts.policy).decision
-    if blue_alone_impossible and onward is not PlanDecision.BLOCKED:
+    forward_decision = plan_towards(analysis, goal, analysis.policy).decision
+    if blue_alone_impossible and forward_decision is not PlanDecision.BLOCKED:
         return goal
-    if here.quorum_without_green:
+    if current_row.quorum_without_green:
         return blue
-    goes_on = onward in (PlanDecision.STEP, PlanDecision.DONE) or awaits_election(situation)
-    if here.quorum_without_blue and (goes_on or (onward is PlanDecision.WAIT and not stuck)):
+    can_continue = forward_decision in (PlanDecision.STEP, PlanDecision.DONE) or awaits_election(
+        planner_input
+    )
+    if current_row.quorum_without_blue and (
+        can_continue or (forward_decision is PlanDecision.WAIT and not stuck)
+    ):
         return goal
-    back = plan_towards(facts, blue, facts.policy).decision
-    return goal if back is PlanDecision.BLOCKED else blue
+    reverse_decision = plan_towards(analysis, blue, analysis.policy).decision
+    return goal if reverse_decision is PlanDecision.BLOCKED else blue
 
 
-def _plan_path(situation: PlannerInput) -> Plan:
-    """The plan for the best path, without the refused steps if there is one."""
-    found = _search(situation)
-    if found is None and situation.refused:
-        situation = replace(situation, refused=frozenset())
-        found = _search(situation)
-    return found or plan_without_path(situation)
+def _plan_path(planner_input: PlannerInput) -> Plan:
+    """Plan along the best path, retrying refused steps only if no path avoids them."""
+    best_plan = _search_for_plan(planner_input)
+    if best_plan is None and planner_input.refused:
+        planner_input = replace(planner_input, refused=frozenset())
+        best_plan = _search_for_plan(planner_input)
+    return best_plan or plan_without_path(planner_input)
 
 
-def _search(situation: PlannerInput) -> Plan | None:
-    """The plan for the best path to the goal, or to the goal with some voters besides it."""
-    choices = extra_voter_choices(situation)
-    if not (choices and missing_voters(situation)):
-        for variant, cover in search_variants(situation):
+def _search_for_plan(planner_input: PlannerInput) -> Plan | None:
+    """Plan along the best path to the goal, or else to the goal plus some extra voters.
+
+    The goal alone isn't tried if it has too few voters and others can stand in. Returns ``None`` if
+    there is no path.
+    """
+    choices = extra_voter_choices(planner_input)
+    if not (choices and missing_voters(planner_input)):
+        for variant, cover in search_variants(planner_input):
             path = find_path(variant, cover)
             if path is not None:
-                return _first_step(variant, path, cover)
+                return _plan_first_step(variant, path, cover)
     for extra_voters in choices:
-        for variant, cover in search_variants(replace(situation, extra_voters=extra_voters)):
+        for variant, cover in search_variants(replace(planner_input, extra_voters=extra_voters)):
             path = find_path(variant, cover)
             if path is not None:
                 if len(path) > 1:
-                    return _first_step(variant, path, cover)
+                    return _plan_first_step(variant, path, cover)
                 return plan_beside_goal(variant, path)
     return None
 
 
-def _first_step(situation: PlannerInput, path: Rows, cover: LockCover) -> Plan:
-    """The first step of the path, unless it has to wait for something."""
-    here = path[0]
+def _plan_first_step(planner_input: PlannerInput, path: Rows, cover: LockCover) -> Plan:
+    """Plan the path's first step, or a wait if that step isn't ready or the bake is due."""
+    current_row = path[0]
     step = path[1].step if len(path) > 1 else None
     if step is None:
-        return _plan_at_goal(situation, path)
-    wait = _what_to_wait_for(situation, here, step)
+        return _plan_at_goal(planner_input, path)
+    wait_reason = _explain_wait_before_step(planner_input, current_row, step)
     # A quorum stays locked during the wait. A path that cannot keep one locked has its own locks.
-    locks = wait and cover is LockCover.QUORUM and not situation.no_locks
-    lock = situation.quorum_lock_step() if locks else None
-    baking = not wait and _must_bake(situation, path)
+    should_lock = wait_reason and cover is LockCover.QUORUM and not planner_input.no_locks
+    lock = planner_input.quorum_lock_step() if should_lock else None
+    baking = not wait_reason and _must_bake(planner_input, path)
     if baking:
-        wait = (
+        wait_reason = (
             "Pausing as configured, because blue alone will no longer have a quorum after the next "
             "step."
         )
-    todo = lock or (None if wait else step)
+    next_step = lock or (None if wait_reason else step)
     return Plan(
-        decision=PlanDecision.STEP if todo else PlanDecision.WAIT,
-        step=todo,
-        reason=todo.reason if todo else wait,
+        decision=PlanDecision.STEP if next_step else PlanDecision.WAIT,
+        step=next_step,
+        reason=next_step.reason if next_step else wait_reason,
         advice="",
         path=path,
-        needs_green=not here.quorum_without_green,
+        needs_green=not current_row.quorum_without_green,
         baking=baking,
         cover=cover,
     )
 
 
-def _plan_at_goal(situation: PlannerInput, path: Rows) -> Plan:
-    """The plan when the goal votes: done, unless something is still missing."""
-    here = path[0]
-    needs_green = not here.quorum_without_green
-    if wait := _missing_at_goal(situation, here):
-        return Plan(PlanDecision.WAIT, None, wait, "", path, needs_green)
-    if ours := [node for node in our_locks(situation.observation) if _leaves(node, situation)]:
+def _plan_at_goal(planner_input: PlannerInput, path: Rows) -> Plan:
+    """Finish a handover whose voters are in place: wait if necessary, release our leftover locks,
+    and then report that it's done."""
+    current_row = path[0]
+    needs_green = not current_row.quorum_without_green
+    if wait_reason := _explain_wait_at_goal(planner_input, current_row):
+        return Plan(PlanDecision.WAIT, None, wait_reason, "", path, needs_green)
+    if to_release := [
+        node
+        for node in our_locks(planner_input.observation)
+        if _is_unwanted_non_member(node, planner_input)
+    ]:
         text = "Restoring the task's original scale-in protection setting."
-        release = lock_step(StepKind.RELEASE, ours, text)
+        release = lock_step(StepKind.RELEASE, to_release, text)
         return Plan(PlanDecision.STEP, release, release.reason, "", path, needs_green)
-    locks = len(set(here.locked) & set(here.voters))
+    locked_count = len(set(current_row.locked) & set(current_row.voters))
     reason = (
-        f"The voters are now {comma_list(here.voters)}. The leader is {here.leader}, and {locks} "
-        f"of {len(here.voters)} voters are locked."
+        f"The voters are now {comma_list(current_row.voters)}. The leader is {current_row.leader}, and {locked_count} "
+        f"of {len(current_row.voters)} voters are locked."
     )
-    if here.learners:
+    if current_row.learners:
         why = (
             "the server rejected the removal"
-            if here.leader in situation.fully_capable
-            else f"the leader {here.leader} cannot remove members"
+            if current_row.leader in planner_input.fully_capable
+            else f"the leader {current_row.leader} cannot remove members"
         )
-        reason += f" Some learners remain ({comma_list(here.learners)}) because {why}."
+        reason += f" Some learners remain ({comma_list(current_row.learners)}) because {why}."
     return Plan(PlanDecision.DONE, None, reason, "", path, needs_green)
 
 
-def _missing_at_goal(situation: PlannerInput, here: PathRow) -> str:
-    """What to wait for though the goal votes; empty: nothing."""
-    if here.tolerance < situation.policy.tolerance:
-        complaints = voter_complaints(situation)
+def _explain_wait_at_goal(planner_input: PlannerInput, current_row: PathRow) -> str:
+    """Return why the handover must wait even though the planned voters are in place: the failure
+    tolerance is too low, or ECS has more tasks to start. Return an empty string if neither applies.
+    """
+    if current_row.tolerance < planner_input.policy.tolerance:
+        complaints = voter_complaints(planner_input)
         return (
             "The planned voters are in place, but the failure tolerance is only "
-            f"{here.tolerance}{complaints}."
+            f"{current_row.tolerance}{complaints}."
         )
-    few = len(here.voters) < situation.policy.minimum_voters
-    if awaits_tasks(situation.observation, situation.goal) and (is_forward(situation) or few):
-        return missing_tasks_text(situation)
+    has_too_few_voters = len(current_row.voters) < planner_input.policy.minimum_voters
+    if awaits_tasks(planner_input.observation, planner_input.goal) and (
+        is_forward(planner_input) or has_too_few_voters
+    ):
+        return missing_tasks_text(planner_input)
     return ""
 
 
-def _leaves(node: Node, situation: PlannerInput) -> bool:
-    return node.role is RaftRole.NON_MEMBER and node.address not in situation.wanted
+def _is_unwanted_non_member(node: Node, planner_input: PlannerInput) -> bool:
+    return node.role is RaftRole.NON_MEMBER and node.address not in planner_input.wanted
 
 
-def _what_to_wait_for(situation: PlannerInput, here: PathRow, step: Step) -> str:
-    """What must happen before the step; empty: nothing."""
-    node = situation.facts.nodes[step.address]
-    if step.kind is StepKind.RELEASE or _only_cleans_up(here, step, node):
+def _explain_wait_before_step(planner_input: PlannerInput, current_row: PathRow, step: Step) -> str:
+    """Return why the step must wait, or an empty string if it can run now.
+
+    Releases, clean-ups and locks on existing voters never wait.
+    """
+    node = planner_input.facts.nodes[step.address]
+    if step.kind is StepKind.RELEASE or _only_cleans_up(current_row, step, node):
         return ""
-    if step.kind is StepKind.LOCK and set(step.tasks) <= _voting_tasks(situation.observation):
+    if step.kind is StepKind.LOCK and set(step.tasks) <= _collect_voter_tasks(
+        planner_input.observation
+    ):
         return ""
     # A handover to green begins only when all of green is there. In a reverse handover every
     # blue vote helps.
-    concerned = [n for n in situation.facts.nodes.values() if n.task in step.tasks or n is node]
-    if is_forward(situation):
-        concerned = [situation.facts.nodes[at] for at in situation.goal.voters]
-    unready = sorted(other.address for other in concerned if _is_unready(other))
+    required_nodes = [
+        other
+        for other in planner_input.facts.nodes.values()
+        if other.task in step.tasks or other is node
+    ]
+    if is_forward(planner_input):
+        required_nodes = [
+            planner_input.facts.nodes[address] for address in planner_input.goal.voters
+        ]
+    unready = sorted(other.address for other in required_nodes if _is_unready_non_member(other))
     if unready:
         return f"Waiting for {comma_list(unready)} to become ready."
     if step.kind is StepKind.LOCK:
         return ""
-    if is_forward(situation) and awaits_tasks(situation.observation, situation.goal):
-        return missing_tasks_text(situation)
+    if is_forward(planner_input) and awaits_tasks(planner_input.observation, planner_input.goal):
+        return missing_tasks_text(planner_input)
     if step.kind not in (StepKind.PROMOTE, StepKind.TRANSFER):
         return ""
-    why = why_unfit(node, situation.facts.leader, situation.policy)
+    why = why_unfit(node, planner_input.facts.leader, planner_input.policy)
     return f"{step.address} {why}." if why else ""
 
 
-def _only_cleans_up(here: PathRow, step: Step, node: Node) -> bool:
+def _only_cleans_up(current_row: PathRow, step: Step, node: Node) -> bool:
     """Whether the step removes a learner that is left over, or an unhealthy voter."""
     return step.kind is StepKind.REMOVE and (
-        node.role is not RaftRole.VOTER or node.address in here.unhealthy
+        node.role is not RaftRole.VOTER or node.address in current_row.unhealthy
     )
 
 
-def _must_bake(situation: PlannerInput, path: Rows) -> bool:
+def _must_bake(planner_input: PlannerInput, path: Rows) -> bool:
     """Whether the policy requires a pause, and the quorum needs green from the next step on."""
     return (
-        situation.policy.bake_before_majority
-        and is_forward(situation)
+        planner_input.policy.bake_before_majority
+        and is_forward(planner_input)
         and path[0].quorum_without_green
         and not any(row.quorum_without_green for row in path[1:])
     )
 
 
-def _voting_tasks(observation: ClusterObservation) -> set[str]:
+def _collect_voter_tasks(observation: ClusterObservation) -> set[str]:
     return {node.task for node in observation.voters if node.task}
 
 
-def _is_unready(node: Node) -> bool:
+def _is_unready_non_member(node: Node) -> bool:
     return node.role is RaftRole.NON_MEMBER and not node.ready
 
 
-def urgent_step(facts: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
-    """Return the step that saves the quorum while AWS stops voters that still answer; ``None``: it
-    is not in danger, or it is too late. ``successors``: tasks that may get a vote if no voter
-    stays. Needs a leader."""
-    voters, leader, can = facts.observation.voters, facts.leader, facts.capabilities
-    staying = [node for node in voters if node.address in facts.healthy]
+def urgent_step(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
+    """Return a step that saves the quorum while it depends on voters that AWS is stopping.
+
+    The step moves leadership off a stopping node, or removes a voter to shrink the quorum. If no
+    voter will stay, it brings in one of the ``successors``. Returns ``None`` if the quorum isn't in
+    danger, or it's too late. The cluster must have a leader.
+    """
+    voters, leader, capabilities = (
+        analysis.observation.voters,
+        analysis.leader,
+        analysis.capabilities,
+    )
+    staying = [node for node in voters if node.address in analysis.healthy]
     stopping = [node for node in voters if node.stopping and node.report is not None]
     answering = len(staying) + len(stopping)
     if not len(staying) < quorum(len(voters)) <= answering:
         return None
     if not staying:
-        return _first_successor(facts, successors)
-    if leader.stopping and can.leadership_transfer:
+        return _plan_first_successor(analysis, successors)
+    if leader.stopping and capabilities.leadership_transfer:
         successor = min(staying, key=lambda node: node.address)
         return _step(
             StepKind.TRANSFER, successor, f"The leader {leader.address} is about to be stopped."
         )
     gone = [node for node in voters if node.task is None and node not in stopping]
-    others = [node for node in (*gone, *stopping) if node is not leader]
-    if not others or not can.removal or leader.address not in facts.fully_capable:
+    removable = [node for node in (*gone, *stopping) if node is not leader]
+    if not removable or not capabilities.removal or leader.address not in analysis.fully_capable:
         return None
-    left = answering - (others[0] in stopping)
-    if left < quorum(len(voters) - 1):
+    answering_after = answering - (removable[0] in stopping)
+    if answering_after < quorum(len(voters) - 1):
         return None
     text = (
         "This voter's task is about to stop, and the cluster would lose quorum unless the voter is "
         "removed first."
     )
-    return _step(StepKind.REMOVE, others[0], text)
+    return _step(StepKind.REMOVE, removable[0], text)
 
 
-def _first_successor(facts: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
-    """Give one task a vote, so that the data has a place. It is locked afterwards: the stopping
-    tasks may still take all of ECS's slots."""
+def _plan_first_successor(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step | None:
+    """Return the next step that makes one new task a voter, so that the data survives, or ``None``
+    to wait. The task is only locked later, because the stopping tasks may still use up ECS's limit.
+    """
     why = "All current voters are about to stop, so this node is taking over."
     nodes = sorted(successors, key=lambda node: node.address)
     if learners := [node for node in nodes if node.role is RaftRole.LEARNER]:
-        fit = (node for node in learners if not why_unfit(node, facts.leader, facts.policy))
-        return next((_step(StepKind.PROMOTE, node, why) for node in fit), None)
-    if any(node.task for node in facts.observation.voters):  # it is catching up
+        caught_up = (
+            node for node in learners if not why_unfit(node, analysis.leader, analysis.policy)
+        )
+        return next((_step(StepKind.PROMOTE, node, why) for node in caught_up), None)
+    if any(node.task for node in analysis.observation.voters):  # a successor is catching up
         return None
     ready = (node for node in nodes if node.role is RaftRole.NON_MEMBER and node.ready)
     return next((_step(StepKind.ADMIT, node, why) for node in ready), None)

@@ -11,8 +11,8 @@ Only ``quorumshift recover``, or a cluster that may scale to zero, names nodes a
 that no function has seen may have taken writes, so the loss of the named nodes is never repaired
 without the operator.
 
-A node is named by its address and by an id that its process made up. So a task that gets a used
-address is not a bootstrap node.
+To *name* a node is to record it as one of the first voters. It's identified by its address and by an
+ID that its process generated, so a new task that reuses the address is not a bootstrap node.
 
 Tasks cannot elect the first voters: each sees another part of Cloud Map, and after a total loss new
 tasks look just like the first ones.
@@ -33,9 +33,9 @@ from quorumshift.domain.text import and_list
 OVERDUE_SECONDS = 540.0
 """Seconds until a stalled bootstrap is reported. Tasks start within minutes, and the periodic
 reconciler's second run comes just after this time."""
-_EMPTIED = "scaled-to-zero"
-"""In place of the token, until the service wants tasks again."""
-_NOT_YET = "The Raft cluster has not been bootstrapped yet."
+_SCALED_TO_ZERO = "scaled-to-zero"
+"""Stored in place of the cluster's token until the desired count rises above zero."""
+_NOT_BOOTSTRAPPED = "The Raft cluster has not been bootstrapped yet."
 
 
 class BootstrapState(StrEnum):
@@ -68,7 +68,7 @@ class BootstrapRecord:
     since: float
     """When this version was written, in epoch seconds."""
     cluster: str = ""
-    """The cluster's token; empty: no nodes were named."""
+    """The cluster's token, or an empty string if no nodes were named."""
     nodes: tuple[BootstrapNode, ...] = ()
     """The first voters."""
 
@@ -86,7 +86,7 @@ class TaskStatus:
 
 
 Statuses = Mapping[str, TaskStatus | None]
-"""Address of each task, also of one that is stopping → its status; ``None``: it does not answer."""
+"""Each task's status by address, or ``None`` if it didn't respond. Stopping tasks are included."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,75 +94,84 @@ class BootstrapStep:
     """The bootstrap's next action."""
 
     reason: str = ""
-    """Why there is no cluster to reconcile; empty: there is one, or there may be."""
+    """Why there is no cluster to reconcile, or an empty string if one may exist."""
     write: BootstrapRecord | None = None
-    """Write this, do nothing else, and decide again from what is stored then."""
+    """A record to write. The caller does nothing else, and decides again from the stored record."""
     send_to: tuple[str, ...] = ()
     """The addresses that get the stored record."""
     poll: bool = False
     """Whether another observation in a moment may show more."""
     alert: str = ""
-    """If the operator must know the reason: what has happened, in a few words."""
+    """A short summary of the problem, if the operator must be alerted."""
 
 
 def decide(
-    record: BootstrapRecord | None, seen: ClusterObservation, tasks: Statuses
+    record: BootstrapRecord | None, cluster: ClusterObservation, tasks: Statuses
 ) -> BootstrapStep:
-    """The next step. Pure. ``record`` must have been read before the observation."""
+    """Choose the bootstrap's next step or, once a cluster has run, detect the loss of all members.
+
+    ``record`` must have been read before the observation.
+    """
     if record is None or record.state is BootstrapState.WAITING:
-        return _before_naming(record, seen, tasks)
+        return _decide_before_naming(record, cluster, tasks)
     if record.state is BootstrapState.NAMED:
-        return _after_naming(record, seen, tasks)
-    if seen.voters or not seen.desired or _with_data(tasks):
+        return _decide_after_naming(record, cluster, tasks)
+    if cluster.voters or not cluster.desired or _list_tasks_with_data(tasks):
         return BootstrapStep()
-    if _unreachable(tasks):
+    if _list_unreachable_tasks(tasks):
         return BootstrapStep(poll=True)
     reason = (
         "All Raft members have stopped, and no task has the cluster's data. A new cluster will "
         "not start until you run `quorumshift recover`."
     )
-    return BootstrapStep(reason, send_to=_addressees(record, tasks), alert="all members are lost")
+    return BootstrapStep(
+        reason, send_to=_list_unnamed_tasks(record, tasks), alert="all members are lost"
+    )
 
 
 def emptied(record: BootstrapRecord | None, now: float) -> BootstrapRecord | None:
-    """The record by which the next tasks start a new cluster; ``None``: this one does that."""
+    """Build a record that lets the next tasks start a new cluster after a scale to zero. Return
+    ``None`` if the current record already allows that."""
     if record is None or record.state is BootstrapState.WAITING:
         return None
-    return BootstrapRecord(record.version + 1, BootstrapState.WAITING, now, _EMPTIED)
+    return BootstrapRecord(record.version + 1, BootstrapState.WAITING, now, _SCALED_TO_ZERO)
 
 
 def plan_bootstrap(
-    found: RecoveryPlan,
+    plan: RecoveryPlan,
     record: BootstrapRecord | None,
-    seen: ClusterObservation,
+    cluster: ClusterObservation,
     tasks: Statuses,
     *,
     has_snapshot: bool,
 ) -> RecoveryPlan:
-    """Amend a plan that has ``all_lost`` with what the bootstrap record allows. Pure.
+    """Amend the recovery plan for a cluster that has lost all voters, using the bootstrap record.
 
-    A bootstrap that can still succeed goes before everything else. A new, empty cluster is the last
-    resort: a snapshot, or a task that may have data, goes before it.
+    A bootstrap that can still succeed takes priority. A new, empty cluster is the last resort, for
+    when there is no snapshot and no task may have data.
     """
     if record is None or record.state is BootstrapState.WAITING:
-        if _with_data(tasks):
-            return found
-        why = _obstacle(seen, tasks) or "Bootstrap starts automatically within ten minutes."
-        return RecoveryPlan(RecoveryDecision.WAIT, f"{_NOT_YET} {why}")
+        if _list_tasks_with_data(tasks):
+            return plan
+        why = (
+            _why_cannot_bootstrap(cluster, tasks)
+            or "Bootstrap starts automatically within ten minutes."
+        )
+        return RecoveryPlan(RecoveryDecision.WAIT, f"{_NOT_BOOTSTRAPPED} {why}")
     if record.state is BootstrapState.NAMED and _can_form(record, tasks):
-        return RecoveryPlan(RecoveryDecision.WAIT, _not_formed(record))
+        return RecoveryPlan(RecoveryDecision.WAIT, _describe_unformed_cluster(record))
     if has_snapshot:
-        return found
-    if holders := _with_data(tasks):
+        return plan
+    if holders := _list_tasks_with_data(tasks):
         text = (
             f"No voter is responding, but there is still Raft data on {and_list(holders)}. Back "
             f"up that data first (see {PAGE}). To discard it and start an empty cluster, stop "
             "those tasks and run `quorumshift recover` again."
         )
-        return replace(found, reason=text)
-    if why := _obstacle(seen, tasks):
+        return replace(plan, reason=text)
+    if why := _why_cannot_bootstrap(cluster, tasks):
         text = f"No voter is responding, and a new cluster cannot be bootstrapped yet. {why}"
-        return replace(found, decision=RecoveryDecision.WAIT, reason=text, starting=True)
+        return replace(plan, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     text = (
         "No task has the cluster's data, and quorumshift has no snapshot. Recovery can only start "
         "a new, empty cluster."
@@ -177,17 +186,17 @@ def plan_bootstrap(
     )
 
 
-def _obstacle(seen: ClusterObservation, tasks: Statuses) -> str:
-    """Why no bootstrap nodes can be named now, and what to do; empty: they can."""
-    running = [node for node in seen.nodes if node.task]
-    if not seen.desired:
+def _why_cannot_bootstrap(cluster: ClusterObservation, tasks: Statuses) -> str:
+    """Return why no bootstrap nodes can be named now, with advice, or an empty string."""
+    running = [node for node in cluster.nodes if node.task]
+    if not cluster.desired:
         return "The service's desired count is 0. Increase it."
-    if len(running) != seen.desired or len({node.colour for node in running}) > 1:
+    if len(running) != cluster.desired or len({node.colour for node in running}) > 1:
         return (
-            f"Bootstrap needs {seen.desired} tasks on the same revision, and the service is "
+            f"Bootstrap needs {cluster.desired} tasks on the same revision, and the service is "
             f"running {len(running)}. If this persists, check the ECS service events."
         )
-    if unreachable := _unreachable(tasks):
+    if unreachable := _list_unreachable_tasks(tasks):
         return (
             f"No valid response from {and_list(unreachable)} to POST /member on "
             "raft.bootstrap_port. If this persists, check the task logs and make sure that the "
@@ -196,70 +205,78 @@ def _obstacle(seen: ClusterObservation, tasks: Statuses) -> str:
     return ""
 
 
-def name_nodes(version: int, seen: ClusterObservation, tasks: Statuses) -> BootstrapRecord:
-    """A record that names the tasks that should vote. All wanted tasks must have answered."""
-    colour = next(node.colour for node in seen.nodes if node.task)
-    voters = goal_for(seen, colour).voters
+def name_nodes(version: int, cluster: ClusterObservation, tasks: Statuses) -> BootstrapRecord:
+    """Build a record that names the first voters. All of the desired tasks must have responded."""
+    colour = next(node.colour for node in cluster.nodes if node.task)
+    voters = goal_for(cluster, colour).voters
     nodes = tuple(
         BootstrapNode(address, status.node)
         for address, status in sorted(tasks.items())
         if status and address in voters
     )
-    digest = hashlib.sha256(" ".join(one.node for one in nodes).encode()).hexdigest()
+    digest = hashlib.sha256(" ".join(node.node for node in nodes).encode()).hexdigest()
     token = f"quorumshift-{version}-{digest[:16]}"
-    return BootstrapRecord(version, BootstrapState.NAMED, seen.at, token, nodes)
+    return BootstrapRecord(version, BootstrapState.NAMED, cluster.at, token, nodes)
 
 
 def _can_form(record: BootstrapRecord, tasks: Statuses) -> bool:
-    """Whether a quorum of the named nodes may still run."""
-    return len(record.nodes) - len(_gone(record, tasks)) >= quorum(len(record.nodes))
+    """Whether a quorum of the named nodes may still be running."""
+    return len(record.nodes) - len(_list_stopped_nodes(record, tasks)) >= quorum(len(record.nodes))
 
 
-def _with_data(tasks: Statuses) -> list[str]:
+def _list_tasks_with_data(tasks: Statuses) -> list[str]:
     return [address for address, status in tasks.items() if status and status.data]
 
 
-def _before_naming(
-    record: BootstrapRecord | None, seen: ClusterObservation, tasks: Statuses
+def _decide_before_naming(
+    record: BootstrapRecord | None, cluster: ClusterObservation, tasks: Statuses
 ) -> BootstrapStep:
+    """Record an existing cluster if there is any sign of one. Otherwise, name the bootstrap nodes,
+    or wait until that's possible."""
     version = record.version + 1 if record else 1
-    members = any(node.raft_id or node.other_cluster for node in seen.nodes)
-    if members or any(one.data or not one.fresh for one in tasks.values() if one):
-        return BootstrapStep(write=BootstrapRecord(version, BootstrapState.RUNNING, seen.at))
-    why = _obstacle(seen, tasks)
+    has_members = any(node.raft_id or node.other_cluster for node in cluster.nodes)
+    if has_members or any(status.data or not status.fresh for status in tasks.values() if status):
+        return BootstrapStep(write=BootstrapRecord(version, BootstrapState.RUNNING, cluster.at))
+    why = _why_cannot_bootstrap(cluster, tasks)
     if not why:
-        return BootstrapStep(write=name_nodes(version, seen, tasks))
-    if record is None or (record.cluster == _EMPTIED and seen.desired):  # the wait begins now
-        return BootstrapStep(write=BootstrapRecord(version, BootstrapState.WAITING, seen.at))
+        return BootstrapStep(write=name_nodes(version, cluster, tasks))
+    if record is None or (
+        record.cluster == _SCALED_TO_ZERO and cluster.desired
+    ):  # the wait begins now
+        return BootstrapStep(write=BootstrapRecord(version, BootstrapState.WAITING, cluster.at))
     return BootstrapStep(
-        f"{_NOT_YET} {why}",
-        # The start of a task that is still missing calls the function again.
-        poll=len(tasks) >= seen.desired > 0,
-        alert=_overdue(record, seen) if seen.desired else "",
+        f"{_NOT_BOOTSTRAPPED} {why}",
+        # Don't poll for a missing task, because its start invokes the Lambda function again.
+        poll=len(tasks) >= cluster.desired > 0,
+        alert=_describe_if_overdue(record, cluster) if cluster.desired else "",
     )
 
 
-def _after_naming(
-    record: BootstrapRecord, seen: ClusterObservation, tasks: Statuses
+def _decide_after_naming(
+    record: BootstrapRecord, cluster: ClusterObservation, tasks: Statuses
 ) -> BootstrapStep:
-    gone = _gone(record, tasks)
-    unaware = [
-        one.address
-        for one in record.nodes
-        if one.address not in gone and one.address not in _with_data(tasks)
+    """Send the record to the named nodes until they have formed a cluster, and then record it as
+    running. Alert the operator if too many of them have stopped."""
+    gone = _list_stopped_nodes(record, tasks)
+    awaiting_record = [
+        node.address
+        for node in record.nodes
+        if node.address not in gone and node.address not in _list_tasks_with_data(tasks)
     ]
-    if seen.voters and not seen.membership_unknown:
+    if cluster.voters and not cluster.membership_unknown:
         # A quorum has formed the cluster. A voter that missed the record would never start.
-        late = tuple(
+        late_voters = tuple(
             node.address
-            for node in seen.nodes
-            if node.address in unaware and node.role is RaftRole.VOTER and not node.report
+            for node in cluster.nodes
+            if node.address in awaiting_record and node.role is RaftRole.VOTER and not node.report
         )
-        if late:
-            return BootstrapStep(send_to=late, poll=any(tasks[address] for address in late))
+        if late_voters:
+            return BootstrapStep(
+                send_to=late_voters, poll=any(tasks[address] for address in late_voters)
+            )
         version = record.version + 1
         return BootstrapStep(
-            write=replace(record, version=version, state=BootstrapState.RUNNING, since=seen.at)
+            write=replace(record, version=version, state=BootstrapState.RUNNING, since=cluster.at)
         )
     if not _can_form(record, tasks):
         reason = (
@@ -267,34 +284,38 @@ def _after_naming(
             f"{and_list(gone)}. They may have accepted writes, so a new cluster will not start "
             "until you run `quorumshift recover`."
         )
-        # A named node would start a member that can never have a quorum.
-        others = _addressees(record, tasks)
-        return BootstrapStep(reason, send_to=others, alert="the bootstrap nodes are lost")
+        # Don't send the record to a named node: it would start a member that never gets a quorum.
+        unnamed = _list_unnamed_tasks(record, tasks)
+        return BootstrapStep(reason, send_to=unnamed, alert="the bootstrap nodes are lost")
     return BootstrapStep(
-        _not_formed(record), send_to=tuple(unaware), poll=True, alert=_overdue(record, seen)
+        _describe_unformed_cluster(record),
+        send_to=tuple(awaiting_record),
+        poll=True,
+        alert=_describe_if_overdue(record, cluster),
     )
 
 
-def _not_formed(record: BootstrapRecord) -> str:
+def _describe_unformed_cluster(record: BootstrapRecord) -> str:
     return (
-        f"Bootstrap nodes {and_list([one.address for one in record.nodes])} have not formed a "
+        f"Bootstrap nodes {and_list([node.address for node in record.nodes])} have not formed a "
         "cluster yet. If this persists, check their logs and make sure that they can reach each "
         "other. To start over, stop them all and run `quorumshift recover`."
     )
 
 
-def _gone(record: BootstrapRecord, tasks: Statuses) -> list[str]:
-    """The addresses of named nodes at which there is no task, or another process."""
+def _list_stopped_nodes(record: BootstrapRecord, tasks: Statuses) -> list[str]:
+    """Return the named nodes' addresses that now have no task, or a different process."""
     return [
-        one.address
-        for one in record.nodes
-        if one.address not in tasks
-        or ((status := tasks[one.address]) is not None and status.node != one.node)
+        node.address
+        for node in record.nodes
+        if node.address not in tasks
+        or ((status := tasks[node.address]) is not None and status.node != node.node)
     ]
 
 
-def _addressees(record: BootstrapRecord, tasks: Statuses) -> tuple[str, ...]:
-    """The tasks that the record does not name. They refuse it, and log why they wait."""
+def _list_unnamed_tasks(record: BootstrapRecord, tasks: Statuses) -> tuple[str, ...]:
+    """Return the responsive tasks that the record doesn't name, if it names any. They are sent the
+    record so that they reject it, and log why they're waiting."""
     return tuple(
         address
         for address, status in tasks.items()
@@ -302,9 +323,9 @@ def _addressees(record: BootstrapRecord, tasks: Statuses) -> tuple[str, ...]:
     )
 
 
-def _unreachable(tasks: Statuses) -> list[str]:
+def _list_unreachable_tasks(tasks: Statuses) -> list[str]:
     return [address for address, status in tasks.items() if status is None]
 
 
-def _overdue(record: BootstrapRecord, seen: ClusterObservation) -> str:
-    return "the bootstrap is overdue" if seen.at - record.since >= OVERDUE_SECONDS else ""
+def _describe_if_overdue(record: BootstrapRecord, cluster: ClusterObservation) -> str:
+    return "the bootstrap is overdue" if cluster.at - record.since >= OVERDUE_SECONDS else ""

@@ -39,7 +39,7 @@ from quorumshift.domain.handover.locks import (
 from quorumshift.domain.text import and_list
 
 METRIC = "GuardGaps"
-"""How many gaps a run of the periodic reconciler has left."""
+"""The metric that counts the gaps that remain after a run of the periodic reconciler."""
 QUORUM_LOST = "quorum-lost"
 MEMBERSHIP_UNKNOWN = "membership-unknown"
 RECOVER_ADVICE = (
@@ -52,21 +52,21 @@ class ProtectionGap:
     """One reason why the quorum is not guarded."""
 
     code: str
-    """Its name, which stays the same while it lasts."""
+    """An identifier that stays the same for as long as the gap lasts."""
     cause: str
     """What was observed."""
     fix: str
     """What the operator should do."""
     deadline: float | None = None
-    """When the first vote lock expires, in epoch seconds; ``None``: act now."""
+    """When the first vote lock expires, in epoch seconds, or ``None`` if action is needed now."""
 
     @property
     def advice(self) -> str:
         """What to do, and by when."""
         if self.deadline is None:
             return f"act now: {self.fix}"
-        at = datetime.fromtimestamp(self.deadline, UTC)
-        return f"act before the first lock expires at {at:%Y-%m-%d %H:%M} UTC: {self.fix}"
+        expiry = datetime.fromtimestamp(self.deadline, UTC)
+        return f"act before the first lock expires at {expiry:%Y-%m-%d %H:%M} UTC: {self.fix}"
 
     @property
     def sentence(self) -> str:
@@ -75,25 +75,34 @@ class ProtectionGap:
 
 
 def find_gaps(
-    seen: ClusterObservation, policy: Policy, unguarded: str = ""
+    cluster: ClusterObservation, policy: Policy, unguarded: str = ""
 ) -> tuple[ProtectionGap, ...]:
-    """Return the gaps that one observation shows. ``unguarded``: the id of a deployment that runs
-    without our hooks, or empty."""
-    found = (
-        _membership(seen),
-        _without_hooks(unguarded) if unguarded else None,
-        _too_few_tasks(seen, policy) or _not_renewed(seen, policy) or _no_slots(seen, policy),
-        _unreadable(seen) if seen.unreadable else None,
+    """Return the gaps that one observation shows.
+
+    ``unguarded`` is the ID of a deployment that is running without our hooks, if there is one.
+    """
+    gaps = (
+        _check_membership(cluster),
+        _build_missing_hooks_gap(unguarded) if unguarded else None,
+        _check_desired_count(cluster, policy)
+        or _check_lock_renewal(cluster, policy)
+        or _check_lock_slots(cluster, policy),
+        _build_unreadable_tag_gap(cluster) if cluster.unreadable else None,
     )
-    return tuple(gap for gap in found if gap)
+    return tuple(gap for gap in gaps if gap)
 
 
-def needs_hooks(deployment: Deployment, seen: ClusterObservation) -> bool:
-    """Whether somebody else started this deployment, and it is past its first hook. If no hook has
-    left evidence by then, it has none. ``seen``: as observed for this deployment."""
-    foreign = deployment.revision is None and not (deployment.undoes or deployment.creates_service)
-    installs = any(node.colour is Colour.GREEN for node in seen.nodes)
-    return foreign and installs and deployment.progress is DeploymentStatus.RUNNING
+def needs_hooks(deployment: Deployment, cluster: ClusterObservation) -> bool:
+    """Whether an externally started deployment has green tasks, and so is past its first hook.
+
+    If no hook has logged a result by then, the deployment has no hooks. Only our own deployments
+    have a ``revision``. ``cluster`` must have been observed for this deployment.
+    """
+    is_external = deployment.revision is None and not (
+        deployment.undoes or deployment.creates_service
+    )
+    has_green_tasks = any(node.colour is Colour.GREEN for node in cluster.nodes)
+    return is_external and has_green_tasks and deployment.progress is DeploymentStatus.RUNNING
 
 
 def cannot_observe(error: str) -> ProtectionGap:
@@ -107,28 +116,34 @@ def cannot_observe(error: str) -> ProtectionGap:
     )
 
 
-def as_deployed(policy: Policy, look: ClusterState) -> Policy:
-    """Return the policy with the duration of the locks that the functions take. A guard of 0.2.0
-    does not say it, and had the default of blue/green."""
-    is_old = look.release and look.release.version == "0.2.0"
-    usual = Policy().lock_minutes if is_old and policy.lock_minutes == MOST_MINUTES else None
-    return replace(policy, lock_minutes=look.lock_minutes or usual or policy.lock_minutes)
+def as_deployed(policy: Policy, state: ClusterState) -> Policy:
+    """Return the policy with the lock duration that the deployed Lambda functions really use.
+
+    A 0.2.0 guard doesn't report its duration, and defaulted to the blue/green value instead of
+    ECS's maximum.
+    """
+    is_legacy = state.release and state.release.version == "0.2.0"
+    legacy_minutes = (
+        Policy().lock_minutes if is_legacy and policy.lock_minutes == MOST_MINUTES else None
+    )
+    return replace(policy, lock_minutes=state.lock_minutes or legacy_minutes or policy.lock_minutes)
 
 
-def _membership(seen: ClusterObservation) -> ProtectionGap | None:
-    if lost := find_lost_quorum(seen):
+def _check_membership(cluster: ClusterObservation) -> ProtectionGap | None:
+    """Report a lost quorum, or a member list that can't be read even though a task is ready."""
+    if lost := find_lost_quorum(cluster):
         cause = f"Quorum lost: only {len(lost.answering)} of {lost.voters} voters responded"
         return ProtectionGap(
             QUORUM_LOST, cause, "leave all tasks running and run `quorumshift recover`"
         )
-    if not seen.membership_unknown or not any(node.ready for node in seen.nodes):
+    if not cluster.membership_unknown or not any(node.ready for node in cluster.nodes):
         return None
-    why = " ".join(seen.unknown).rstrip(". ") or "no node responded"
+    why = " ".join(cluster.unknown).rstrip(". ") or "no node responded"
     fix = "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
     return ProtectionGap(MEMBERSHIP_UNKNOWN, f"Cannot read the member list: {why}", fix)
 
 
-def _without_hooks(deployment: str) -> ProtectionGap:
+def _build_missing_hooks_gap(deployment: str) -> ProtectionGap:
     return ProtectionGap(
         f"no-hooks-{deployment}",
         f"Deployment {deployment} is running without quorumshift's lifecycle hooks, so the votes "
@@ -139,65 +154,81 @@ def _without_hooks(deployment: str) -> ProtectionGap:
     )
 
 
-def _unreadable(seen: ClusterObservation) -> ProtectionGap:
+def _build_unreadable_tag_gap(cluster: ClusterObservation) -> ProtectionGap:
     return ProtectionGap(
         "unreadable-tag",
-        f"Cannot parse tag {and_list(seen.unreadable)}, so the lock or replacement that it tracks "
+        f"Cannot parse tag {and_list(cluster.unreadable)}, so the lock or replacement that it tracks "
         "is no longer managed",
         "deploy the stacks with the quorumshift version that wrote the tag. Alternatively, delete "
         "the tag and manually remove the task protection or extra task that it tracks",
     )
 
 
-def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> ProtectionGap | None:
-    """Report too low a desired count: ECS protects, and renews, no more tasks than that."""
-    least = min(2 if seen.declared else policy.minimum_voters, len(seen.voters))
-    if seen.desired >= least:
+def _check_desired_count(cluster: ClusterObservation, policy: Policy) -> ProtectionGap | None:
+    """Report a desired count that is too low, since ECS protects at most that many tasks."""
+    min_tasks = min(2 if cluster.declared else policy.minimum_voters, len(cluster.voters))
+    if cluster.desired >= min_tasks:
         return None
     return ProtectionGap(
         "too-few-tasks",
-        f"The desired count is {seen.desired} but the cluster has {len(seen.voters)} voters, so "
+        f"The desired count is {cluster.desired} but the cluster has {len(cluster.voters)} voters, so "
         "their locks cannot be renewed and ECS will stop voters",
         f"set the service's desired count to at least {policy.minimum_voters}",
-        first_expiry(seen),
+        first_expiry(cluster),
     )
 
 
-def _not_renewed(seen: ClusterObservation, policy: Policy) -> ProtectionGap | None:
-    """Report overdue locks: a working periodic reconciler renews them before half their time."""
-    half = seen.at + policy.lock_minutes * 30
-    ours = (node for node in seen.voters if has_our_lock(node, seen.at))
-    late = [node.address for node in ours if (node.locked_until or 0) < half]
-    if not late or not policy.reconcile:
+def _check_lock_renewal(cluster: ClusterObservation, policy: Policy) -> ProtectionGap | None:
+    """Report locks with less than half their time left, which a working reconciler never allows."""
+    half_duration_from_now = cluster.at + policy.lock_minutes * 30
+    locked_voters = (node for node in cluster.voters if has_our_lock(node, cluster.at))
+    overdue = [
+        node.address for node in locked_voters if (node.locked_until or 0) < half_duration_from_now
+    ]
+    if not overdue or not policy.reconcile:
         return None
     fix = (
         "check the logs of the periodic reconciler (the Keep Lambda function) and make sure that "
         "its schedule is enabled"
     )
-    cause = f"The lock on {and_list(late)} was not renewed"
-    return ProtectionGap("not-renewed", cause, fix, first_expiry(seen))
+    cause = f"The lock on {and_list(overdue)} was not renewed"
+    return ProtectionGap("not-renewed", cause, fix, first_expiry(cluster))
 
 
-def _no_slots(seen: ClusterObservation, policy: Policy) -> ProtectionGap | None:
-    """Report a lack of lock slots. During a deployment the handover decides that."""
-    tasks = [node for node in seen.nodes if node.task]
-    exposed = [n.address for n in tasks if n in seen.voters and not is_locked(n, seen.at)]
-    others = [
-        n.address for n in tasks if n not in seen.voters and has_external_protection(n, seen.at)
+def _check_lock_slots(cluster: ClusterObservation, policy: Policy) -> ProtectionGap | None:
+    """Report voters that can't be locked because externally protected tasks use up ECS's limit.
+    During a deployment, the handover deals with this instead."""
+    tasks = [node for node in cluster.nodes if node.task]
+    unlocked_voters = [
+        node.address for node in tasks if node in cluster.voters and not is_locked(node, cluster.at)
     ]
-    full = len(locked(seen)) >= seen.desired
-    idle = all(node.colour is Colour.BLUE for node in tasks)
-    if not (exposed and others and full and idle and policy.reconcile) or seen.membership_unknown:
+    protected_non_voters = [
+        node.address
+        for node in tasks
+        if node not in cluster.voters and has_external_protection(node, cluster.at)
+    ]
+    is_at_limit = len(locked(cluster)) >= cluster.desired
+    is_idle = all(node.colour is Colour.BLUE for node in tasks)
+    if (
+        not (
+            unlocked_voters
+            and protected_non_voters
+            and is_at_limit
+            and is_idle
+            and policy.reconcile
+        )
+        or cluster.membership_unknown
+    ):
         return None
     return ProtectionGap(
         "no-slots",
-        f"Cannot lock {and_list(exposed)}. ECS protects at most {seen.desired} tasks, and another "
-        f"user or tool has protected {and_list(others)}",
+        f"Cannot lock {and_list(unlocked_voters)}. ECS protects at most {cluster.desired} tasks, and another "
+        f"user or tool has protected {and_list(protected_non_voters)}",
         "remove that protection (aws ecs update-task-protection)",
     )
 
 
-def first_expiry(seen: ClusterObservation) -> float | None:
+def first_expiry(cluster: ClusterObservation) -> float | None:
     """Return when the first vote lock expires. Without a member list, any task may be a voter."""
-    held = (node for node in seen.voters or seen.nodes if is_locked(node, seen.at))
-    return min((node.locked_until or 0 for node in held), default=None)
+    locked_nodes = (node for node in cluster.voters or cluster.nodes if is_locked(node, cluster.at))
+    return min((node.locked_until or 0 for node in locked_nodes), default=None)

@@ -27,11 +27,11 @@ from quorumshift.domain.text import and_list
 EVERY_SECONDS = 600
 """How often the schedule calls the periodic reconciler."""
 RENEW_BELOW = 0.75
-"""A lock is renewed when less than this share of its time is left. So half of its time is left at
-any moment, also just before the next call, and outlasts an outage in which nobody can renew it."""
+"""A lock is renewed when less than this fraction of its duration is left. At least half is then
+left even just before the next run, to outlast an outage in which it can't be renewed."""
 WATCHDOG_GRACE_SECONDS = 120.0
-"""How long an ended execution is left to the watchdog, which resumes what somebody stopped, and can
-report more about it."""
+"""How long an ended execution is left to the watchdog, which can resume a stopped execution and
+report more details."""
 
 
 class PeriodicAction(StrEnum):
@@ -61,7 +61,7 @@ class PeriodicAction(StrEnum):
     CLEAN_UP = "cleanUp"
 
 
-_PURPOSES = {
+_ACTION_DESCRIPTIONS = {
     PeriodicAction.LOCK_QUORUM: "lock a quorum",
     PeriodicAction.RENEW: "renew the locks",
     PeriodicAction.STOP: "stop a deployment whose execution has ended",
@@ -73,7 +73,7 @@ _PURPOSES = {
     PeriodicAction.FINISH_REPLACEMENT: "finish a replacement",
     PeriodicAction.CLEAN_UP: "resume auto scaling",
 }
-"""Each action in the words of a message."""
+"""The wording of each action in a failure message."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +94,8 @@ class PeriodicObservation:
     ``foreign``: the deployment of somebody else that runs or is being rolled back. ``cluster`` and
     ``reverse_handovers`` are then about this one.
     ``unguarded``: its id if it runs without our hooks, or empty.
-    ``left_on_green``: ``own_deployment`` ended without a rollback, and its tasks are the primary task set.
+    ``left_on_green``: ``own_deployment`` ended without a rollback, and its tasks are the primary
+    task set.
     """
 
     cluster: ClusterObservation
@@ -112,13 +113,12 @@ class PeriodicObservation:
 
     @property
     def deployment(self) -> str:
-        """The id of the deployment that the actions are about, or empty."""
-        about = self.foreign or self.own_deployment
-        return about.id if about else ""
+        """The ID of the deployment that the actions apply to, or an empty string."""
+        deployment = self.foreign or self.own_deployment
+        return deployment.id if deployment else ""
 
     @property
     def running(self) -> bool:
-        """Whether the deployment is in progress."""
         return (
             self.own_deployment is not None
             and self.own_deployment.progress is DeploymentStatus.RUNNING
@@ -126,7 +126,7 @@ class PeriodicObservation:
 
     @property
     def final(self) -> bool:
-        """Whether the deployment must go on to its end, because it cannot be undone any more."""
+        """Whether our deployment must run to its end, because it can no longer be undone."""
         return self.own_deployment is not None and is_unsafe_to_stop(
             self.own_deployment, self.cluster
         )
@@ -138,61 +138,83 @@ class PeriodicObservation:
 
     @property
     def alone(self) -> bool:
-        """Whether no execution and no other deployment is running."""
+        """Whether no execution, handover or other deployment is running, so the reconciler may
+        act."""
         return not (self.followed or self.handover_running or self.other)
 
     @property
     def known(self) -> bool:
-        """Whether a quorum confirms who votes."""
+        """Whether the member list reliably shows the current voters."""
         return not self.cluster.membership_unknown
 
 
-def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, ...]:
-    """What to do now, in this order. Never raises."""
-    votes = members_to_remove(facts.cluster)
-    known, under_way, alone = facts.known, facts.under_way, facts.alone
-    found = []
-    endangered = under_way or votes or not known  # losing a task now may cost a vote that is needed
-    if endangered and alone and known:
-        found.append(PeriodicAction.LOCK_QUORUM)
-    if (endangered or policy.reconcile) and needs_renewal(facts.cluster, policy):
-        found.append(PeriodicAction.RENEW)
-    if locks_to_release(facts, policy):
-        found.append(PeriodicAction.RELEASE)
-    if facts.unanswered_hook and not facts.handover_running and _waits(facts):
-        found.append(PeriodicAction.ANSWER)
-    if facts.running and alone and not facts.final:
-        found.append(PeriodicAction.STOP)
-    found += _foreign(facts, votes)
-    if alone and known:
-        found += _votes(facts, votes, policy)
-    elif alone and not under_way and find_lost_quorum(facts.cluster):
-        found.append(PeriodicAction.RECONCILE)  # which notifies the operator
-    replacement = facts.cluster.replacement
-    if replacement and not (under_way or facts.handover_running):
-        if progress_of(replacement, facts.cluster, policy) is not ReplacementProgress.MOVING:
-            found.append(PeriodicAction.FINISH_REPLACEMENT)
-    elif alone and known and not votes and not under_way and facts.suspended_for:
-        found.append(PeriodicAction.CLEAN_UP)
-    return tuple(found)
+def decide(observation: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, ...]:
+    """Return the actions that the periodic reconciler should perform, in order. Never raises."""
+    non_blue_members = members_to_remove(observation.cluster)
+    membership_known, under_way, is_unattended = (
+        observation.known,
+        observation.under_way,
+        observation.alone,
+    )
+    actions = []
+    # In these cases, losing a task may cost a vote that the quorum needs.
+    is_at_risk = under_way or non_blue_members or not membership_known
+    if is_at_risk and is_unattended and membership_known:
+        actions.append(PeriodicAction.LOCK_QUORUM)
+    if (is_at_risk or policy.reconcile) and needs_renewal(observation.cluster, policy):
+        actions.append(PeriodicAction.RENEW)
+    if locks_to_release(observation, policy):
+        actions.append(PeriodicAction.RELEASE)
+    if (
+        observation.unanswered_hook
+        and not observation.handover_running
+        and _is_awaiting_handover_hook(observation)
+    ):
+        actions.append(PeriodicAction.ANSWER)
+    if observation.running and is_unattended and not observation.final:
+        actions.append(PeriodicAction.STOP)
+    actions += _choose_external_deployment_actions(observation, non_blue_members)
+    if is_unattended and membership_known:
+        actions += _choose_membership_actions(observation, non_blue_members, policy)
+    elif is_unattended and not under_way and find_lost_quorum(observation.cluster):
+        actions.append(PeriodicAction.RECONCILE)  # which notifies the operator
+    replacement = observation.cluster.replacement
+    if replacement and not (under_way or observation.handover_running):
+        if progress_of(replacement, observation.cluster, policy) is not ReplacementProgress.MOVING:
+            actions.append(PeriodicAction.FINISH_REPLACEMENT)
+    elif (
+        is_unattended
+        and membership_known
+        and not non_blue_members
+        and not under_way
+        and observation.suspended_for
+    ):
+        actions.append(PeriodicAction.CLEAN_UP)
+    return tuple(actions)
 
 
-def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[ProtectionGap, ...]:
-    """Return the gaps in the guard, with a rollback that waits for votes which nobody moves."""
-    found = find_gaps(facts.cluster, policy, facts.unguarded)
-    given_up = facts.reverse_handovers >= ATTEMPTS and not facts.handover_running
-    votes = members_to_remove(facts.cluster)
-    if not (given_up and votes and (facts.rollback_running or facts.foreign)):
-        return found
+def gaps_of(observation: PeriodicObservation, policy: Policy) -> tuple[ProtectionGap, ...]:
+    """Return the protection gaps, including a rollback whose reverse handovers have all failed."""
+    gaps = find_gaps(observation.cluster, policy, observation.unguarded)
+    attempts_exhausted = (
+        observation.reverse_handovers >= ATTEMPTS and not observation.handover_running
+    )
+    non_blue_members = members_to_remove(observation.cluster)
+    if not (
+        attempts_exhausted
+        and non_blue_members
+        and (observation.rollback_running or observation.foreign)
+    ):
+        return gaps
     cause = (
-        f"The rollback of {facts.deployment} is stuck: {ATTEMPTS} reverse handovers failed to "
-        f"remove {and_list(votes)} from the cluster"
+        f"The rollback of {observation.deployment} is stuck: {ATTEMPTS} reverse handovers failed to "
+        f"remove {and_list(non_blue_members)} from the cluster"
     )
     fix = (
         "leave all voters running and run `quorumshift plan` to see what is blocking the "
         f"rollback. {STUCK_ROLLBACK_ADVICE}"
     )
-    return (*found, ProtectionGap(f"stranded-{facts.deployment}", cause, fix))
+    return (*gaps, ProtectionGap(f"stranded-{observation.deployment}", cause, fix))
 
 
 def failure_code(action: PeriodicAction) -> str:
@@ -200,75 +222,89 @@ def failure_code(action: PeriodicAction) -> str:
     return f"cannot-{action.value}"
 
 
-def action_failed(action: PeriodicAction, error: str, seen: ClusterObservation) -> ProtectionGap:
-    """Return the gap for an action that has failed."""
-    cause = f"The periodic reconciler failed to {_PURPOSES[action]}: {error.rstrip('. ')}"
+def action_failed(action: PeriodicAction, error: str, cluster: ClusterObservation) -> ProtectionGap:
+    cause = (
+        f"The periodic reconciler failed to {_ACTION_DESCRIPTIONS[action]}: {error.rstrip('. ')}"
+    )
     fix = "fix this error. For details, run `quorumshift doctor` and `quorumshift plan`"
-    return ProtectionGap(failure_code(action), cause, fix, first_expiry(seen))
+    return ProtectionGap(failure_code(action), cause, fix, first_expiry(cluster))
 
 
 def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether a voter's lock must be renewed now."""
-    least = policy.lock_minutes * 60 * RENEW_BELOW
-    return any((node.locked_until or 0) - cluster.at <= least for node in locked_votes(cluster))
-
-
-def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, ...]:
-    """Nodes with a lock of ours that nothing needs.
-
-    While no handover runs, these are the nodes that are no members: a lock would only keep their
-    tasks from stopping. Once every vote is where it should be and nothing is in progress, these are
-    all that ``unneeded_locks`` names. A lock that is younger than the time between two calls of the
-    periodic reconciler stays: the execution that made it may not be visible yet.
-    """
-    if facts.handover_running or not facts.known:
-        return ()
-    seen = facts.cluster
-    young = seen.at + policy.lock_minutes * 60 - EVERY_SECONDS
-    old = [node for node in our_locks(seen) if (node.locked_until or 0) <= young]
-    if facts.alone and not facts.under_way and votes_in_place(seen):
-        unneeded = unneeded_locks(seen, policy)
-        return tuple(node for node in old if node in unneeded)
-    return tuple(node for node in old if node.role is RaftRole.NON_MEMBER)
-
-
-def _waits(facts: PeriodicObservation) -> bool:
-    return (
-        facts.running
-        and facts.own_deployment is not None
-        and facts.own_deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    min_remaining_seconds = policy.lock_minutes * 60 * RENEW_BELOW
+    return any(
+        (node.locked_until or 0) - cluster.at <= min_remaining_seconds
+        for node in locked_votes(cluster)
     )
 
 
-def _foreign(facts: PeriodicObservation, votes: tuple[str, ...]) -> list[PeriodicAction]:
-    """The actions for a foreign deployment, which no execution follows. With our hooks it needs
-    nothing unless it is rolled back. Without them it can never end, and a rollback is safe while
-    green has no vote."""
-    if facts.foreign is None or facts.handover_running or not facts.known:
+def locks_to_release(observation: PeriodicObservation, policy: Policy) -> tuple[Node, ...]:
+    """Return the nodes whose locks the reconciler should release. There are none during a handover.
+
+    Non-members are released, because a lock only keeps their tasks from stopping. Once the right
+    nodes vote and nothing is in progress, so is every lock that isn't needed between deployments. A
+    lock that is younger than the reconciler's interval stays, because the execution that took it
+    may not be visible yet.
+    """
+    if observation.handover_running or not observation.known:
+        return ()
+    cluster = observation.cluster
+    expiry_cutoff = cluster.at + policy.lock_minutes * 60 - EVERY_SECONDS
+    older_locks = [node for node in our_locks(cluster) if (node.locked_until or 0) <= expiry_cutoff]
+    if observation.alone and not observation.under_way and votes_in_place(cluster):
+        unneeded = unneeded_locks(cluster, policy)
+        return tuple(node for node in older_locks if node in unneeded)
+    return tuple(node for node in older_locks if node.role is RaftRole.NON_MEMBER)
+
+
+def _is_awaiting_handover_hook(observation: PeriodicObservation) -> bool:
+    return (
+        observation.running
+        and observation.own_deployment is not None
+        and observation.own_deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    )
+
+
+def _choose_external_deployment_actions(
+    observation: PeriodicObservation, non_blue_members: tuple[str, ...]
+) -> list[PeriodicAction]:
+    """Choose the actions for a deployment that quorumshift didn't start, and no execution tracks.
+
+    With our hooks, it only needs help if it's rolled back. Without them it can never finish, so
+    it's stopped, which is safe while no green node votes.
+    """
+    if observation.foreign is None or observation.handover_running or not observation.known:
         return []
-    if facts.foreign.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED):
+    if observation.foreign.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED):
         return (
             [PeriodicAction.REVERSE_HANDOVER]
-            if votes and facts.reverse_handovers < ATTEMPTS
+            if non_blue_members and observation.reverse_handovers < ATTEMPTS
             else []
         )
-    green_votes = any(node.colour is Colour.GREEN for node in facts.cluster.voters)
-    stops = facts.unguarded and not green_votes and not facts.foreign.unstoppable
-    return [PeriodicAction.STOP_UNGUARDED] if stops else []
-
-
-def _votes(
-    facts: PeriodicObservation, votes: tuple[str, ...], policy: Policy
-) -> list[PeriodicAction]:
-    """The actions on votes: back to blue during a rollback, and to the tasks after it."""
-    undone = (
-        facts.own_deployment is not None
-        and facts.own_deployment.progress is not DeploymentStatus.SUCCEEDED
+    has_green_voter = any(node.colour is Colour.GREEN for node in observation.cluster.voters)
+    should_stop = (
+        observation.unguarded and not has_green_voter and not observation.foreign.unstoppable
     )
-    must_return = undone and not (facts.final or facts.left_on_green)
-    if votes and must_return and facts.reverse_handovers < ATTEMPTS:
+    return [PeriodicAction.STOP_UNGUARDED] if should_stop else []
+
+
+def _choose_membership_actions(
+    observation: PeriodicObservation, non_blue_members: tuple[str, ...], policy: Policy
+) -> list[PeriodicAction]:
+    """Choose a reverse handover if a deployment that didn't succeed has left members outside blue,
+    can still be undone and has attempts left. Otherwise, consider reconciling once the deployment
+    and its rollback have ended."""
+    has_not_succeeded = (
+        observation.own_deployment is not None
+        and observation.own_deployment.progress is not DeploymentStatus.SUCCEEDED
+    )
+    must_return = has_not_succeeded and not (observation.final or observation.left_on_green)
+    if non_blue_members and must_return and observation.reverse_handovers < ATTEMPTS:
         return [PeriodicAction.REVERSE_HANDOVER]
-    if facts.running or facts.rollback_running:
+    if observation.running or observation.rollback_running:
         return []
-    living = any(node.address in votes and node.task for node in facts.cluster.nodes)
-    return [PeriodicAction.RECONCILE] if policy.reconcile or living else []
+    has_running_non_blue = any(
+        node.address in non_blue_members and node.task for node in observation.cluster.nodes
+    )
+    return [PeriodicAction.RECONCILE] if policy.reconcile or has_running_non_blue else []

@@ -1,10 +1,11 @@
-"""Plans the recovery of a lost quorum: one task restarts as a cluster of its own.
+"""Plans the recovery of a lost quorum, in which one task restarts as a single-node cluster.
 
-It is a surviving voter with its data. If no voter is left, it is any task, with the data of the
-last snapshot. The other tasks join it later, one step at a time, as after any other loss. Its data
-become the cluster's data, so all other writes are lost for good. So this is planned only if no
-quorum can exist any more: every running task must answer as a voter, or report that it has no
-member's data, or be a learner that follows nobody.
+That task is a surviving voter with its data or, if no voter is left, any task with the latest
+snapshot. The other tasks then join one step at a time, as after any other loss.
+
+Writes that the chosen task lacks are lost for good, so this is only planned once no quorum can
+exist. Every running task must respond as a voter, report that it has no Raft data, or be a learner
+without a leader.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, log_e
 from quorumshift.domain.text import and_list
 
 PAGE = "docs/reference/recovery.md"
-"""The page on what the service must offer, and on recovery by hand."""
+"""The manual's page on the requirements for recovery, and on manual recovery."""
 
 
 class RecoveryDecision(StrEnum):
@@ -60,7 +61,7 @@ class RecoveryPlan:
     reason: str
     """Why, and what to do next."""
     lost: LostQuorum | None = None
-    """What is left of the cluster; ``None``: enough voters answer, or the membership is unknown."""
+    """What is left of the cluster, or ``None`` if enough voters respond or none are known."""
     address: str = ""
     """The task to start: the voter with the longest log, or any for a snapshot."""
     raft_id: str = ""
@@ -74,14 +75,14 @@ class RecoveryPlan:
     all_lost: bool = False
     """Whether no voter answers, so that only a snapshot may help."""
     can_be_saved: bool = False
-    """Whether the data of the voter to start again can be saved before, as a snapshot."""
+    """Whether a snapshot of the voter's data can be saved before it restarts."""
     record_version: int = 0
     """The version of the bootstrap record that ``BOOTSTRAP`` writes."""
 
     @property
     def way(self) -> str:
-        """What the operator agrees to: the member that restarts, the snapshot to restore, or one
-        new bootstrap; empty: no function can recover the cluster."""
+        """Identifies what the operator agrees to: the member to restart, the snapshot to restore,
+        or one new bootstrap. It's empty if automatic recovery isn't possible."""
         if self.decision is RecoveryDecision.BOOTSTRAP:
             return f"bootstrap-{self.record_version}"
         return self.snapshot.location if self.snapshot else self.raft_id
@@ -106,7 +107,7 @@ class ManualRestore:
     cautions: tuple[str, ...]
     """Why another snapshot, or none, may be better."""
     steps: tuple[ManualStep, ...]
-    """Empty: there may be a quorum, and the operator has chosen no snapshot."""
+    """The steps to follow. There are none if a quorum may exist and no snapshot was chosen."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,26 +124,36 @@ class Recovered:
     """Only for a guard with a snapshot that ``recover`` does not restore itself."""
 
 
-def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | None) -> RecoveryPlan:
-    """Plan the recovery of a lost quorum. Pure.
+def plan_recovery(
+    cluster: ClusterObservation, data: Mapping[str, bool | None] | None
+) -> RecoveryPlan:
+    """Decide whether to restart a surviving voter, wait, or leave the recovery to the operator.
 
-    ``data``: for the address of each running task, whether it has a member's data; ``None`` for an
-    address that did not answer, and for ``data`` if the service does not report it.
+    ``data`` maps each running task's address to whether it has Raft data, or to ``None`` if it
+    didn't respond. ``data`` itself is ``None`` if the service doesn't report this.
     """
-    if not seen.voters:
-        return RecoveryPlan(RecoveryDecision.BY_HAND, _membership_unknown(seen), all_lost=True)
-    lost = find_lost_quorum(seen)
+    if not cluster.voters:
+        return RecoveryPlan(
+            RecoveryDecision.BY_HAND, _explain_unknown_membership(cluster), all_lost=True
+        )
+    lost = find_lost_quorum(cluster)
     if lost is None:
-        answering = sum(node.report is not None for node in seen.voters)
-        text = f"The cluster has a quorum: {answering} of {len(seen.voters)} voters responded."
+        answering = sum(node.report is not None for node in cluster.voters)
+        text = f"The cluster has a quorum: {answering} of {len(cluster.voters)} voters responded."
         return RecoveryPlan(RecoveryDecision.NOTHING, text)
     if lost.may_come_back:
-        return RecoveryPlan(RecoveryDecision.WAIT, _may_return(lost.unreachable), lost)
+        return RecoveryPlan(
+            RecoveryDecision.WAIT, _explain_quorum_may_return(lost.unreachable), lost
+        )
     if not lost.answering:
-        return RecoveryPlan(RecoveryDecision.BY_HAND, _nobody_left(), lost, all_lost=True)
-    if elsewhere := [node.address for node in lost.answering if not (node.task or node.stopping)]:
+        return RecoveryPlan(
+            RecoveryDecision.BY_HAND, _explain_all_voters_lost(), lost, all_lost=True
+        )
+    if external_voters := [
+        node.address for node in lost.answering if not (node.task or node.stopping)
+    ]:
         text = (
-            f"{elsewhere[0]} is a running voter outside this ECS service, so quorumshift cannot "
+            f"{external_voters[0]} is a running voter outside this ECS service, so quorumshift cannot "
             f"restart it or make it rejoin. To recover manually, see {PAGE}."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
@@ -153,20 +164,25 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     voters = {node.address for node in lost.answering}
-    unclear = [
+    possible_members = [
         node
-        for node in seen.nodes
+        for node in cluster.nodes
         if (node.task or node.stopping)
         and node.address not in voters
         and data.get(node.address) is not False
-        and not _is_left_learner(node, seen)
+        and not _is_orphaned_learner(node, cluster)
     ]
-    if unclear:
-        starting = not any(node.raft_id for node in unclear)
-        return RecoveryPlan(RecoveryDecision.WAIT, _may_return(unclear), lost, starting=starting)
-    best = next((node for node in lost.answering if not node.stopping), lost.answering[0])
+    if possible_members:
+        starting = not any(node.raft_id for node in possible_members)
+        return RecoveryPlan(
+            RecoveryDecision.WAIT,
+            _explain_quorum_may_return(possible_members),
+            lost,
+            starting=starting,
+        )
+    survivor = next((node for node in lost.answering if not node.stopping), lost.answering[0])
     text = (
-        f"The cluster cannot regain its quorum automatically. {best.address} has the longest log "
+        f"The cluster cannot regain its quorum automatically. {survivor.address} has the longest log "
         "among the surviving voters and can be restarted as a single-node cluster. The other "
         "tasks will then join one at a time."
     )
@@ -174,51 +190,54 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
         RecoveryDecision.RESTART,
         text,
         lost,
-        best.address,
-        best.raft_id or "",
-        _costs(lost, best, seen),
+        survivor.address,
+        survivor.raft_id or "",
+        _describe_restart_losses(lost, survivor, cluster),
     )
 
 
 def plan_restore(
-    found: RecoveryPlan,
-    seen: ClusterObservation,
+    plan: RecoveryPlan,
+    cluster: ClusterObservation,
     data: Mapping[str, bool | None],
     newest: SavedSnapshot | None,
 ) -> RecoveryPlan:
-    """Amend a plan that has ``all_lost`` with ``newest``, the last snapshot. Pure.
+    """Amend the plan for a cluster that has lost all voters, to restore the ``newest`` snapshot.
 
-    ``data``: as for :func:`plan_recovery`. A task that may have data may bring them all back.
+    ``data`` maps each task's address to whether it has Raft data, or to ``None`` if it didn't
+    respond. Nothing is restored while a task may have data, which could be newer than the snapshot.
     """
-    running = [node for node in seen.nodes if node.task or node.stopping]
+    running = [node for node in cluster.nodes if node.task or node.stopping]
     holders = [node.address for node in running if data.get(node.address)]
     unreachable = [node.address for node in running if data.get(node.address) is None]
-    free = sorted((node for node in running if not node.stopping), key=_unfitness)
+    candidates = sorted(
+        (node for node in running if not node.stopping), key=_rank_restore_candidate
+    )
     if holders:
-        has, it = ("has", "it") if len(holders) == 1 else ("have", "them")
+        verb, pronoun = ("has", "it") if len(holders) == 1 else ("have", "them")
         text = (
-            f"{found.reason} {and_list(holders)} still {has} Raft data that may be newer than any "
-            f"snapshot. Do not stop {it}."
+            f"{plan.reason} {and_list(holders)} still {verb} Raft data that may be newer than any "
+            f"snapshot. Do not stop {pronoun}."
         )
-        return replace(found, reason=text)
-    if newest is None or not free:
-        return found
+        return replace(plan, reason=text)
+    if newest is None or not candidates:
+        return plan
     if unreachable:
         does = "does" if len(unreachable) == 1 else "do"
         text = (
-            f"{found.reason} {and_list(unreachable)} {does} not report whether any Raft data is "
+            f"{plan.reason} {and_list(unreachable)} {does} not report whether any Raft data is "
             "left."
         )
-        return replace(found, decision=RecoveryDecision.WAIT, reason=text, starting=True)
-    chosen = free[0].address
+        return replace(plan, decision=RecoveryDecision.WAIT, reason=text, starting=True)
+    chosen = candidates[0].address
     text = (
         f"No task has the cluster's data. The latest snapshot is {newest.location} "
-        f"({newest.size:,} bytes), saved at {newest.saved_at}. {_origin(newest)} {chosen} can "
+        f"({newest.size:,} bytes), saved at {newest.saved_at}. {_describe_snapshot_origin(newest)} {chosen} can "
         "start a new cluster from this snapshot. The other tasks will then join one at a time."
     )
     costs = (f"All writes after {newest.saved_at} will be permanently lost.",)
     return replace(
-        found,
+        plan,
         decision=RecoveryDecision.RESTORE,
         reason=text,
         address=chosen,
@@ -228,12 +247,13 @@ def plan_restore(
 
 
 def snapshot_name(time: str, address: str) -> str:
-    """The name under which ``quorumshift recover`` saves a voter's data. ``time``: ``HHMMSS``."""
+    """Name the snapshot in which ``quorumshift recover`` saves a voter's data at ``HHMMSS``."""
     return f"recover-{time}-{address}"
 
 
-def _origin(snapshot: SavedSnapshot) -> str:
-    """Who saved a snapshot. Unless ``recover`` did, the file is named after its execution."""
+def _describe_snapshot_origin(snapshot: SavedSnapshot) -> str:
+    """Say what saved the snapshot, based on its path. A deployment's is named after its
+    execution."""
     name = snapshot.location.rpartition("/")[2].removesuffix(".db")
     if "/daily/" in snapshot.location:
         return "It is a daily snapshot."
@@ -246,75 +266,82 @@ def _origin(snapshot: SavedSnapshot) -> str:
     )
 
 
-def _unfitness(node: Node) -> tuple[bool, bool, bool, str]:
-    """A sort key that puts the tasks that stay first: a rollback stops green."""
+def _rank_restore_candidate(node: Node) -> tuple[bool, bool, bool, str]:
+    """Return a sort key that prefers tasks that will keep running. A rollback stops green tasks."""
     return node.colour is not Colour.BLUE, node.leaving, not node.ready, node.address
 
 
-def _is_left_learner(node: Node, seen: ClusterObservation) -> bool:
-    """Whether the node is a learner of the lost cluster, and part of no other: it answers, and the
-    leader that it names is gone, or does not lead. A learner never forgets a leader by itself."""
+def _is_orphaned_learner(node: Node, cluster: ClusterObservation) -> bool:
+    """Whether the node is a responsive learner whose reported leader is gone or no longer leads.
+
+    Such a learner belongs to no working cluster. Its leader has to be checked, because a learner
+    never forgets a leader on its own.
+    """
     if node.role is not RaftRole.LEARNER or node.report is None:
         return False
-    leader = next((each for each in seen.nodes if each.raft_id == node.report.leader), None)
+    leader = next((other for other in cluster.nodes if other.raft_id == node.report.leader), None)
     if node.report.leader is None or leader is None or not (leader.task or leader.stopping):
         return True
     return leader.report is not None and leader.report.leader != leader.raft_id
 
 
-def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str, ...]:
-    gone = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
+def _describe_restart_losses(
+    lost: LostQuorum, survivor: Node, cluster: ClusterObservation
+) -> tuple[str, ...]:
+    """Return a sentence for each loss of data that restarting ``survivor`` alone may cause."""
+    lost_voters = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
     costs = [
-        f"Writes that reached only {gone} will be permanently lost. {best.address} has everything "
-        f"up to {log_end(best)}. Usually only the last writes before the outage are missing, but "
+        f"Writes that reached only {lost_voters} will be permanently lost. {survivor.address} has everything "
+        f"up to {log_end(survivor)}. Usually only the last writes before the outage are missing, but "
         "the exact number is unknown."
     ]
-    others = [node for node in lost.answering if node is not best]
+    rejoining = [node for node in lost.answering if node is not survivor]
     longest = lost.answering[0]
-    if _length(longest) > _length(best):
+    if _get_log_position(longest) > _get_log_position(survivor):
         costs.append(
             f"{longest.address} has a longer log, up to {log_end(longest)}, "
             "but AWS is stopping its task."
         )
-    learners = [node for node in seen.nodes if _is_left_learner(node, seen)]
+    learners = [node for node in cluster.nodes if _is_orphaned_learner(node, cluster)]
     costs += [
         f"Learner {node.address} has a longer log, up to {log_end(node)}. Its extra entries will "
         "also be lost."
         for node in learners
-        if _length(node) > _length(best)
+        if _get_log_position(node) > _get_log_position(survivor)
     ]
-    others += learners
-    if others:
-        who = and_list([node.address for node in others])
-        whose = "its" if len(others) == 1 else "their"
-        costs.append(f"{who} will discard {whose} data and rejoin.")
+    rejoining += learners
+    if rejoining:
+        addresses = and_list([node.address for node in rejoining])
+        pronoun = "its" if len(rejoining) == 1 else "their"
+        costs.append(f"{addresses} will discard {pronoun} data and rejoin.")
     return tuple(costs)
 
 
-def _length(node: Node) -> tuple[int, int]:
+def _get_log_position(node: Node) -> tuple[int, int]:
+    """Return the node's term and last index, which compare higher for a more up-to-date log."""
     return (node.report.term, node.report.last_index) if node.report else (0, 0)
 
 
-def _may_return(nodes: tuple[Node, ...] | list[Node]) -> str:
-    who = and_list([node.address for node in nodes])
-    one = len(nodes) == 1
+def _explain_quorum_may_return(nodes: tuple[Node, ...] | list[Node]) -> str:
+    addresses = and_list([node.address for node in nodes])
+    is_single = len(nodes) == 1
     return (
-        f"The quorum may be intact, or may recover without data loss: {who} "
-        f"{'is' if one else 'are'} still running but not responding. Find out why. Only if "
-        f"{'it' if one else 'they'} cannot be recovered, stop "
-        f"{'that task' if one else 'those tasks'} and try again."
+        f"The quorum may be intact, or may recover without data loss: {addresses} "
+        f"{'is' if is_single else 'are'} still running but not responding. Find out why. Only if "
+        f"{'it' if is_single else 'they'} cannot be recovered, stop "
+        f"{'that task' if is_single else 'those tasks'} and try again."
     )
 
 
-def _nobody_left() -> str:
+def _explain_all_voters_lost() -> str:
     return (
         "All voters have stopped, and their data was lost with their tasks. Restore from a "
         f"snapshot (see {PAGE})."
     )
 
 
-def _membership_unknown(seen: ClusterObservation) -> str:
-    why = " ".join(seen.unknown) or "No node responded."
+def _explain_unknown_membership(cluster: ClusterObservation) -> str:
+    why = " ".join(cluster.unknown) or "No node responded."
     return (
         f"Cannot read the member list. {why} If tasks are still starting, wait for them. If all "
         f"voters have stopped, restore from a snapshot (see {PAGE})."

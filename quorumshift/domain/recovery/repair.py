@@ -16,27 +16,31 @@ from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.recovery.gaps import RECOVER_ADVICE
 
 
-def recommend_repair(seen: ClusterObservation, dialect: Capabilities, policy: Policy) -> str:
+def recommend_repair(
+    cluster: ClusterObservation, capabilities: Capabilities, policy: Policy
+) -> str:
     """Return the advice for a lost quorum or a hung voter, or nothing if no command would help."""
-    if find_lost_quorum(seen):
+    if find_lost_quorum(cluster):
         return RECOVER_ADVICE
-    if seen.membership_unknown or health_of(seen, policy).leader is None:
+    if cluster.membership_unknown or health_of(cluster, policy).leader is None:
         return ""
-    hung = [node for node in seen.voters if node.task and not (node.report or node.other_cluster)]
+    hung = [
+        node for node in cluster.voters if node.task and not (node.report or node.other_cluster)
+    ]
     if len(hung) > 1:  # `replace` would time out, because no task can join while another one hangs
         return (
             "several voters are unresponsive, so follow the steps in "
             "`quorumshift manual blue-green/operations#a-node-is-hung`"
         )
-    if not hung or why_not_replaceable(seen, hung[0], dialect, policy):
+    if not hung or why_not_replaceable(cluster, hung[0], capabilities, policy):
         return ""
     address = hung[0].address
     return f"if {address} stays unresponsive, run `quorumshift replace {address}`"
 
 
-def recommend_hotfix(seen: ClusterObservation, policy: Policy) -> str:
+def recommend_hotfix(cluster: ClusterObservation, policy: Policy) -> str:
     """Return the advice for a degraded cluster that is waiting for a task, or nothing."""
-    if not (lacks_old_nodes(seen) and is_degraded(seen, policy)):
+    if not (lacks_old_nodes(cluster) and is_degraded(cluster, policy)):
         return ""
     return (
         "wait for ECS to start a replacement task. If it keeps failing, deploy a fix with "
@@ -46,9 +50,13 @@ def recommend_hotfix(seen: ClusterObservation, policy: Policy) -> str:
 
 
 def why_not_replaceable(
-    seen: ClusterObservation, node: Node, dialect: Capabilities, policy: Policy
+    cluster: ClusterObservation, node: Node, capabilities: Capabilities, policy: Policy
 ) -> str:
-    """Return why ``quorumshift replace`` refuses this node, or nothing if it doesn't."""
+    """Return why ``quorumshift replace`` refuses this node, or an empty string.
+
+    A member can be replaced if the planner finds at least one step for the simulated replacement.
+    (A path's first row is the current state.) A non-member needs no steps.
+    """
     if node.task is None:
         return (
             f"{node.address} has no running task, so it will be removed from the member list "
@@ -58,24 +66,27 @@ def why_not_replaceable(
         return f"{node.address} is not one of the tasks that serve production traffic"
     if not policy.reconcile:
         return "the new task would not become a voter, because [raft] reconcile = false"
-    if other := seen.replacement:
+    if other := cluster.replacement:
         return (
             f"task {other.task} is already being replaced. Wait for it with "
             f"`quorumshift replace {other.task}`, then try again"
         )
-    later = imagine_replacement(seen, node.address, policy)
-    found = plan(later, goal_for(later, Colour.BLUE), dialect, policy)
-    stands = found.decision is PlanDecision.STEP or len(found.path) > 1
-    return "" if stands or node.raft_id is None else found.sentence
+    simulated = imagine_replacement(cluster, node.address, policy)
+    handover_plan = plan(simulated, goal_for(simulated, Colour.BLUE), capabilities, policy)
+    is_feasible = handover_plan.decision is PlanDecision.STEP or len(handover_plan.path) > 1
+    return "" if is_feasible or node.raft_id is None else handover_plan.sentence
 
 
 def imagine_replacement(
-    seen: ClusterObservation, address: str, policy: Policy
+    cluster: ClusterObservation, address: str, policy: Policy
 ) -> ClusterObservation:
     """Return the observation with the node at ``address`` leaving, and one more ready task."""
-    new = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
-    nodes = (replace(node, leaving=node.address == address) for node in seen.nodes)
-    wanted = seen.desired + 1
+    new_node = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
+    nodes = (replace(node, leaving=node.address == address) for node in cluster.nodes)
+    desired = cluster.desired + 1
     return replace(
-        seen, nodes=(*nodes, new), desired=wanted, wanted_voters=policy.wanted_voters(wanted)
+        cluster,
+        nodes=(*nodes, new_node),
+        desired=desired,
+        wanted_voters=policy.wanted_voters(desired),
     )

@@ -1,7 +1,8 @@
-"""Names the daily snapshots, and decides which of them are kept.
+"""Names the daily snapshots, and decides which of them to keep.
 
-A *series* is a folder with the snapshots of one cluster. After that was emptied or restored, a new
-one begins. So the bucket alone shows which snapshots were the last before a loss.
+A *series* is a folder of one cluster's snapshots: ``s3://BUCKET/daily/SERIES/FILE``. A new series
+begins when the cluster is emptied or restored, so the bucket alone shows which snapshots were the
+last before a data loss.
 """
 
 from __future__ import annotations
@@ -18,39 +19,40 @@ DAY_SECONDS = 86_400
 
 
 def stamp(at: float) -> str:
-    """Return a time as the name of a file or a series."""
+    """Format epoch seconds as the name of a file or a series."""
     return f"{datetime.fromtimestamp(at, UTC):%Y%m%dT%H%M%SZ}"
 
 
 def series_of(snapshot: SavedSnapshot) -> str:
-    """Return its series; empty: it is no daily snapshot."""
+    """Return the snapshot's series, or an empty string if it isn't a daily snapshot."""
     folder, _, rest = snapshot.location.split("/", 3)[-1].partition("/")
     return rest.rpartition("/")[0] if folder == DAILY else ""
 
 
 def age_of(snapshot: SavedSnapshot, now: float) -> float:
-    """Return its age in seconds, to the minute."""
+    """Return the snapshot's age in seconds, accurate to a minute."""
     return now - datetime.fromisoformat(snapshot.saved_at.replace(" UTC", "Z")).timestamp()
 
 
 def last_before_losses(snapshots: Sequence[SavedSnapshot]) -> list[SavedSnapshot]:
-    """Return the daily snapshots after which a new series began, or after which none had half the
-    size. Both lists have the newest first."""
+    """Return the daily snapshots that may be the last before a data loss, because a new series
+    follows or every later snapshot is less than half the size. Both lists are newest first."""
     daily = list(filter(series_of, snapshots))
-    kept = []
+    before_losses = []
     largest_later = 0
     for later, snapshot in pairwise(daily):
         largest_later = max(largest_later, later.size)
         if series_of(snapshot) != series_of(later) or snapshot.size > 2 * largest_later:
-            kept.append(snapshot)
-    return kept
+            before_losses.append(snapshot)
+    return before_losses
 
 
 def expired(snapshots: Sequence[SavedSnapshot], days: int, now: float) -> list[SavedSnapshot]:
-    """Return the daily snapshots to delete: never the newest, nor the last before a loss."""
-    kept = last_before_losses(snapshots)
+    """Return the daily snapshots older than ``days``, except the newest and any last one before a
+    data loss. ``snapshots`` must be newest first."""
+    before_losses = last_before_losses(snapshots)
     return [
         snapshot
         for snapshot in list(filter(series_of, snapshots))[1:]
-        if snapshot not in kept and age_of(snapshot, now) > days * DAY_SECONDS
+        if snapshot not in before_losses and age_of(snapshot, now) > days * DAY_SECONDS
     ]

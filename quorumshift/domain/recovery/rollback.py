@@ -56,17 +56,17 @@ class ReverseHandovers:
 
 @dataclass(frozen=True, slots=True)
 class RollbackObservation:
-    """Everything known of a rollback at one time.
+    """The state of a rollback at one poll.
 
-    ``waited``: seconds that the state machine has spent in its waits.
-    ``deadline``: the most that ``waited`` may become.
-    ``deployment``: the one that is rolled back.
-    ``undo``: the deployment that does it, if the engine has started one.
+    ``waited``: the seconds that the state machine has spent waiting.
+    ``deadline``: the limit on ``waited``.
+    ``deployment``: the deployment that is being rolled back.
+    ``undo``: the deployment that performs the rollback, if the engine has started one.
     ``cluster``: the Raft cluster.
     ``reverse_handovers``: the handovers that bring the votes back.
-    ``minimum_voters``: the policy's.
-    ``superseded``: why votes and locks no longer belong to this deployment, or empty
-    (``domain/deployment/progress.py``).
+    ``minimum_voters``: the number of voters that the policy requires.
+    ``superseded``: why this deployment may no longer change votes and locks, or an empty string
+    (see ``domain/deployment/progress.py``).
     """
 
     waited: int
@@ -81,19 +81,21 @@ class RollbackObservation:
 
 @dataclass(frozen=True, slots=True)
 class RollbackAssessment:
-    """A decision and why."""
+    """A rollback's next action, and the reason for it."""
 
     decision: RollbackDecision
     reason: str
 
 
 def names_of_handovers(deployment: str) -> list[str]:
-    """The names of all handovers of one deployment, in the order in which they may be started."""
-    back = [f"{deployment}-{Colour.BLUE.value}-{attempt}" for attempt in range(1, ATTEMPTS + 1)]
-    return [f"{deployment}-{Colour.GREEN.value}", *back]
+    """Return the execution names of a deployment's possible handovers, in starting order."""
+    reverse_names = [
+        f"{deployment}-{Colour.BLUE.value}-{attempt}" for attempt in range(1, ATTEMPTS + 1)
+    ]
+    return [f"{deployment}-{Colour.GREEN.value}", *reverse_names]
 
 
-def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
+def assess_rollback(observation: RollbackObservation) -> RollbackAssessment:
     """Decide what follows from one poll of a rollback. Never raises.
 
     A deployment that has succeeded is not rolled back: blue is gone, so nobody could take the
@@ -101,44 +103,49 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
     keep it alive until blue has them. Once another deployment is in progress, the votes belong to
     that one, and only the outcome of this rollback is left to report.
     """
-    if seen.deployment.progress is DeploymentStatus.SUCCEEDED:
+    if observation.deployment.progress is DeploymentStatus.SUCCEEDED:
         return RollbackAssessment(
             RollbackDecision.SUCCEEDED,
-            f"{seen.deployment.id} succeeded before it could be stopped",
+            f"{observation.deployment.id} succeeded before it could be stopped",
         )
-    if seen.deployment.replaced_by:
+    if observation.deployment.replaced_by:
         return RollbackAssessment(
-            RollbackDecision.DONE, f"deployment {seen.deployment.replaced_by} superseded this one"
+            RollbackDecision.DONE,
+            f"deployment {observation.deployment.replaced_by} superseded this one",
         )
-    if seen.deployment.unstoppable:
-        return _wait(
-            seen, "the deployment can no longer be stopped because the blue tasks are terminating"
+    if observation.deployment.unstoppable:
+        return _wait_or_time_out(
+            observation,
+            "the deployment can no longer be stopped because the blue tasks are terminating",
         )
-    votes = members_to_remove(seen.cluster)
-    if seen.reverse_handovers.running:
-        return _wait(seen, "the votes are being handed back to blue")
-    if seen.superseded:
-        return _after_the_stop(seen)
-    if seen.cluster.membership_unknown:
-        return _wait(seen, "the member list is not confirmed by a quorum")
-    if votes and seen.reverse_handovers.ended < ATTEMPTS:
+    non_blue_members = members_to_remove(observation.cluster)
+    if observation.reverse_handovers.running:
+        return _wait_or_time_out(observation, "the votes are being handed back to blue")
+    if observation.superseded:
+        return _assess_engine_rollback(observation)
+    if observation.cluster.membership_unknown:
+        return _wait_or_time_out(observation, "the member list is not confirmed by a quorum")
+    if non_blue_members and observation.reverse_handovers.ended < ATTEMPTS:
         return RollbackAssessment(
             RollbackDecision.REVERSE_HANDOVER,
-            f"some Raft members are not blue tasks: {', '.join(votes)}",
+            f"some Raft members are not blue tasks: {', '.join(non_blue_members)}",
         )
-    if votes:
+    if non_blue_members:
         return RollbackAssessment(
             RollbackDecision.FAILED,
             f"after {ATTEMPTS} attempts to hand the votes back to blue, the member list still "
-            f"includes {', '.join(votes)}: {seen.reverse_handovers.why}",
+            f"includes {', '.join(non_blue_members)}: {observation.reverse_handovers.why}",
         )
-    if seen.deployment.progress is DeploymentStatus.RUNNING:
-        return _wait(seen, "the deployment is being stopped")
-    if len(seen.cluster.voters) < seen.minimum_voters and not seen.reverse_handovers.ended:
+    if observation.deployment.progress is DeploymentStatus.RUNNING:
+        return _wait_or_time_out(observation, "the deployment is being stopped")
+    if (
+        len(observation.cluster.voters) < observation.minimum_voters
+        and not observation.reverse_handovers.ended
+    ):
         return RollbackAssessment(
             RollbackDecision.REVERSE_HANDOVER, "too few blue tasks are voters"
         )
-    return _after_the_stop(seen)
+    return _assess_engine_rollback(observation)
 
 
 def lacks_rollback(deployment: Deployment) -> bool:
@@ -149,51 +156,61 @@ def lacks_rollback(deployment: Deployment) -> bool:
 
 
 def members_to_remove(cluster: ClusterObservation) -> tuple[str, ...]:
-    """Addresses of the members that are not blue's. Learners are among them only if the leader can
-    remove them. Otherwise nothing can be done, and the loss of a learner costs no quorum."""
+    """Return the addresses of the members that a rollback must remove because they aren't blue.
+
+    Learners are left out if the leader's software can't remove members. Nothing can be done about
+    them then, and losing a learner doesn't affect the quorum.
+    """
     leaders = claimants(cluster)
-    stay = bool(leaders) and all(is_limited(node) for node in leaders)
+    cannot_remove_learners = bool(leaders) and all(is_limited(node) for node in leaders)
     return tuple(
         node.address
         for node in cluster.nodes
         if node.colour is not Colour.BLUE
-        and (node.role is RaftRole.VOTER or (node.role is RaftRole.LEARNER and not stay))
+        and (
+            node.role is RaftRole.VOTER
+            or (node.role is RaftRole.LEARNER and not cannot_remove_learners)
+        )
     )
 
 
 def left_behind(cluster: ClusterObservation, policy: Policy) -> bool:
-    """Whether a deployment that failed, and that no execution follows any more, left votes outside
-    blue, or locks that nothing needs."""
+    """Whether a failed deployment that no execution tracks has left members outside blue, or
+    unneeded locks."""
     return bool(members_to_remove(cluster) or unneeded_locks(cluster, policy))
 
 
-def _after_the_stop(seen: RollbackObservation) -> RollbackAssessment:
-    green = [node.address for node in seen.cluster.nodes if node.colour is Colour.GREEN]
-    if seen.undo is None:
-        if not green and seen.waited >= ROLLBACK_VISIBLE_SECONDS:
+def _assess_engine_rollback(observation: RollbackObservation) -> RollbackAssessment:
+    """Assess the engine's own rollback of the tasks, once there are no more votes for us to
+    move."""
+    green = [node.address for node in observation.cluster.nodes if node.colour is Colour.GREEN]
+    if observation.undo is None:
+        if not green and observation.waited >= ROLLBACK_VISIBLE_SECONDS:
             return RollbackAssessment(
                 RollbackDecision.DONE, "no green tasks remain, so there was nothing to roll back"
             )
-        if seen.waited < ROLLBACK_START_SECONDS:
-            return _wait(seen, "the rollback has not started yet")
+        if observation.waited < ROLLBACK_START_SECONDS:
+            return _wait_or_time_out(observation, "the rollback has not started yet")
         return RollbackAssessment(
             RollbackDecision.FAILED,
             f"the rollback never started, and {len(green)} green tasks are still running",
         )
-    if seen.undo.progress is DeploymentStatus.RUNNING:
-        return _wait(seen, f"rollback {seen.undo.id} is in progress")
-    if seen.undo.progress is DeploymentStatus.SUCCEEDED:
-        return RollbackAssessment(RollbackDecision.DONE, f"rollback {seen.undo.id} succeeded")
+    if observation.undo.progress is DeploymentStatus.RUNNING:
+        return _wait_or_time_out(observation, f"rollback {observation.undo.id} is in progress")
+    if observation.undo.progress is DeploymentStatus.SUCCEEDED:
+        return RollbackAssessment(
+            RollbackDecision.DONE, f"rollback {observation.undo.id} succeeded"
+        )
     return RollbackAssessment(
         RollbackDecision.FAILED,
-        f"rollback {seen.undo.id} ended with status {seen.undo.progress.value}: "
-        f"{seen.undo.message or 'no reason given'}",
+        f"rollback {observation.undo.id} ended with status {observation.undo.progress.value}: "
+        f"{observation.undo.message or 'no reason given'}",
     )
 
 
-def _wait(seen: RollbackObservation, reason: str) -> RollbackAssessment:
-    if seen.waited >= seen.deadline:
-        minutes = seen.deadline // 60
+def _wait_or_time_out(observation: RollbackObservation, reason: str) -> RollbackAssessment:
+    if observation.waited >= observation.deadline:
+        minutes = observation.deadline // 60
         return RollbackAssessment(
             RollbackDecision.FAILED, f"timed out after {minutes} minutes: {reason}"
         )
@@ -203,8 +220,8 @@ def _wait(seen: RollbackObservation, reason: str) -> RollbackAssessment:
 class Recovery(StrEnum):
     """What to do about a handover that has ended.
 
-    ``RESUME``: it goes on where it was. ``ANSWER``: fail the hook in its place. ``NOTHING``: no
-    hook waits for a result.
+    ``RESUME``: continue where it stopped. ``ANSWER``: fail the hook on its behalf. ``NOTHING``: no
+    hook is waiting for a result.
     """
 
     RESUME = "resume"
@@ -230,25 +247,34 @@ class EndedHandover:
     age: float
 
 
-def recovery_of(ended: EndedHandover, deployment: Deployment | None, longest: float) -> Recovery:
+def recovery_of(
+    ended: EndedHandover, deployment: Deployment | None, timeout_seconds: float
+) -> Recovery:
     """Decide whether to resume an ended handover, or to fail its hook.
 
-    ``deployment``: the one whose hook waits, or ``None``. ``longest``: seconds after which a
-    handover gives up by itself.
+    ``deployment`` is the deployment whose hook started the handover, if any. ``timeout_seconds`` is
+    the handover's own time limit.
 
-    Only a handover that was stopped is resumed: one that failed or timed out would do so again. It
-    is resumed once only, so that CodeDeploy gets a result even if somebody stops it every time.
+    Only a stopped handover is resumed, because one that failed or timed out would do so again. It's
+    resumed only once, so that CodeDeploy gets a result even if somebody stops it every time.
     """
-    answered = deployment is None or deployment.stage(HANDOVER_STAGE) in (
+    is_hook_answered = deployment is None or deployment.stage(HANDOVER_STAGE) in (
         StageStatus.DONE,
         StageStatus.FAILED,
     )
-    settled = deployment is not None and answered and not _rolls_back(deployment)
-    if ended.stopped and not ended.resumed and ended.age <= longest and not settled:
+    has_no_work_left = (
+        deployment is not None and is_hook_answered and not _needs_rollback(deployment)
+    )
+    if (
+        ended.stopped
+        and not ended.resumed
+        and ended.age <= timeout_seconds
+        and not has_no_work_left
+    ):
         return Recovery.RESUME
-    return Recovery.NOTHING if answered else Recovery.ANSWER
+    return Recovery.NOTHING if is_hook_answered else Recovery.ANSWER
 
 
-def _rolls_back(deployment: Deployment) -> bool:
+def _needs_rollback(deployment: Deployment) -> bool:
     """Whether the votes must return to blue, whatever the hook's result was."""
     return deployment.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED)

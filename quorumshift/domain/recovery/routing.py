@@ -45,19 +45,26 @@ def find_misrouting(
         return _NO_RULE if voters else None
     groups = {arn: group for routing in routings for arn, group in routing.groups.items()}
     targets = {arn: {*group.healthy, *group.unchecked} for arn, group in groups.items()}
-    used = list(dict.fromkeys(arn for routing in routings for arn in _list_used(routing)))
+    active_groups = list(
+        dict.fromkeys(arn for routing in routings for arn in _list_active_groups(routing))
+    )
 
     # Requests that succeed are only moved to primary tasks that vote. Once those tasks have lost
     # all their votes, they may be unable to read the data.
-    choices = [primary & voters]
-    is_failing = not used or not all(targets[arn] & ready for arn in used)
+    preferred_tasks = [primary & voters]
+    is_failing = not active_groups or not all(targets[arn] & ready for arn in active_groups)
     if is_failing:
-        choices += [voters, primary]
-    matching = (arn for tasks in choices for arn in (*used, *targets) if targets[arn] & tasks)
+        preferred_tasks += [voters, primary]
+    matching = (
+        arn
+        for tasks in preferred_tasks
+        for arn in (*active_groups, *targets)
+        if targets[arn] & tasks
+    )
     destination = next(matching, None)
     is_primary = destination is not None and bool(targets[destination] & primary)
-    required = [*routings, *test_routings] if is_primary else routings
-    if destination is not None and used == [destination]:
+    routings_to_fix = [*routings, *test_routings] if is_primary else routings
+    if destination is not None and active_groups == [destination]:
         name = groups[destination].group
         return _check_test_listener(test_routings, destination, name) if is_primary else None
     serving = who_serves(merge_groups(routings), revisions).sentence
@@ -67,7 +74,7 @@ def find_misrouting(
             return None
         return ProtectionGap(MISROUTED, f"The cluster is running, but {serving}", _CHECK_TARGETS)
     name = groups[destination].group
-    command = _build_repair(required, destination)
+    command = _build_repair_command(routings_to_fix, destination)
     return ProtectionGap(
         MISROUTED,
         f"All production traffic should go to target group {name}, but {serving}",
@@ -79,7 +86,7 @@ def _check_test_listener(
     routings: Sequence[Routing], destination: str, name: str
 ) -> ProtectionGap | None:
     """Report a test listener that doesn't forward everything to the serving target group."""
-    command = _build_repair(routings, destination)
+    command = _build_repair_command(routings, destination)
     if not command:
         return None
     return ProtectionGap(
@@ -90,19 +97,22 @@ def _check_test_listener(
     )
 
 
-def _build_repair(routings: Sequence[Routing], destination: str) -> str:
+def _build_repair_command(routings: Sequence[Routing], destination: str) -> str:
     """Return one command line that fixes every wrong route, or nothing if all are correct."""
-    wrong = [routing for routing in routings if _list_used(routing) != [destination]]
-    return " && ".join(build_command(routing, destination) for routing in wrong)
+    misrouted = [routing for routing in routings if _list_active_groups(routing) != [destination]]
+    return " && ".join(build_command(routing, destination) for routing in misrouted)
 
 
-def _list_used(routing: Routing) -> list[str]:
+def _list_active_groups(routing: Routing) -> list[str]:
+    """Return the ARNs of the target groups that receive traffic from this listener or rule."""
     return [arn for arn, group in routing.groups.items() if group.weight]
 
 
 def build_command(routing: Routing, destination: str) -> str:
     """Return the AWS CLI command that sends all traffic to the target group with this ARN."""
-    actions = [_reuse_secret(one) for one in routing.actions if one["Type"] not in _FINAL_ACTIONS]
+    actions = [
+        _reuse_secret(action) for action in routing.actions if action["Type"] not in _FINAL_ACTIONS
+    ]
     actions.append(_build_forward_action(routing, destination))
     if ":listener-rule/" in routing.arn:
         words = ["modify-rule", "--rule-arn", routing.arn, "--actions"]
@@ -113,8 +123,9 @@ def build_command(routing: Routing, destination: str) -> str:
 
 
 def _build_forward_action(routing: Routing, destination: str) -> dict[str, Any]:
-    old = next(action for action in routing.actions if action["Type"] in _FINAL_ACTIONS)
-    config = dict(old.get("ForwardConfig") or {})
+    """Build a listener action that gives ``destination`` all the weight, keeping other settings."""
+    old_action = next(action for action in routing.actions if action["Type"] in _FINAL_ACTIONS)
+    config = dict(old_action.get("ForwardConfig") or {})
     groups = dict.fromkeys((*routing.groups, destination))
     if len(config.get("TargetGroups") or ()) < len(groups):
         # AWS requires group stickiness if one of several target groups is sticky itself.
@@ -123,7 +134,7 @@ def _build_forward_action(routing: Routing, destination: str) -> dict[str, Any]:
     config["TargetGroups"] = [
         {"TargetGroupArn": arn, "Weight": 100 if arn == destination else 0} for arn in groups
     ]
-    order = {"Order": old["Order"]} if "Order" in old else {}
+    order = {"Order": old_action["Order"]} if "Order" in old_action else {}
     return {"Type": "forward", **order, "ForwardConfig": config}
 
 

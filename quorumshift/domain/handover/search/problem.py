@@ -1,8 +1,12 @@
-"""Defines the input of the search for a path, its costs, and the encoding of its states.
+"""Defines the search's input, its costs, and the encoding of its states.
 
-Of two paths the one is better whose lowest tolerance is higher. That is not part of the cost: the
-search tries one tolerance after the other. Else the cost decides. It has a component for each of
-the constants below, and the first component that differs decides.
+The best path is the one with the highest minimum tolerance. That isn't part of the cost, because
+the search tries each tolerance in turn. Cost decides among the remaining paths. It's one integer
+with a bit field for each cost constant below, so an earlier constant outweighs all later ones.
+
+The *goal* is the set of nodes that should vote in the end. A *cover* is what the locks must
+protect: a locked quorum (``QUORUM``), a quorum that survives if the unlocked tasks of either colour
+stop (``EITHER``), or nothing (``NONE``).
 """
 
 from __future__ import annotations
@@ -34,7 +38,7 @@ class NodeGroup:
     fully_capable: bool
     """Whether they can remove members and transfer leadership while they lead."""
     refused: tuple[StepKind, ...]
-    """The steps on them to avoid, sorted (see ``Problem.here``)."""
+    """The steps to avoid for these nodes, sorted (see ``Problem.current_voters``)."""
     pinned: bool
     """Whether somebody else protects all of them, so that we cannot release them."""
     size: int
@@ -47,9 +51,9 @@ class Counts(NamedTuple):
     voters: int
     """How many vote."""
     locked: int
-    """How many of these are locked."""
+    """How many of the voters are locked."""
     others: int
-    """How many of the others are locked."""
+    """How many of the non-voters are locked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +69,7 @@ class Problem:
     minimum_voters: int
     """How many healthy voters the policy requires."""
     learners: int
-    """How many learners the Raft takes at a time; 0: a node votes as soon as it is admitted."""
+    """How many learners the server accepts at once. If it's 0, a new node votes immediately."""
     leftover: int
     """How many learners there are that should not vote. They stay until a fully capable node
     leads."""
@@ -74,12 +78,12 @@ class Problem:
     removal: bool
     """Whether members can be removed."""
     strict: bool
-    """Whether the Raft admits nobody while a voter is unhealthy."""
+    """Whether the server refuses new members while a voter is unhealthy."""
     cover: LockCover
     """What the locks must protect at every moment."""
     here: tuple[int, ...] = ()
-    """How many nodes of each group vote now. Refused steps are avoided only as long as the same
-    nodes vote, because the next change may be what they needed. Empty: no step was refused."""
+    """How many nodes of each group vote now, or empty if no step was refused. Refused steps are
+    only avoided until the voters change, because that change may be what they needed."""
     released_tasks_stop: bool = False
     """Whether a leaving task stops as soon as it is not locked, as green's do in a rollback."""
     locks_green: bool = True
@@ -118,38 +122,39 @@ class Operation(NamedTuple):
 LEVELS = 8
 """How many tolerances are distinguished, from the lowest up. Seventeen voters tolerate eight."""
 
-_BITS = 8  # of one component: a path has far fewer than 256 operations
+_COMPONENT_BITS = 8  # of one component: a path has far fewer than 256 operations
 _COMPONENTS = 10 + LEVELS
 
 
-def _unit(position: int) -> int:
-    return 1 << (_BITS * (_COMPONENTS - 1 - position))
+def _compute_cost_unit(position: int) -> int:
+    """Return the cost of one occurrence in this bit field. Position 0 is the most significant."""
+    return 1 << (_COMPONENT_BITS * (_COMPONENTS - 1 - position))
 
 
-UNLOCKED_QUORUM = _unit(0)
+UNLOCKED_QUORUM = _compute_cost_unit(0)
 """An operation while less than a quorum of the voters is locked, or a green voter of the goal is
 not."""
-MIXED = _unit(1)
+MIXED = _compute_cost_unit(1)
 """A mixed configuration: the loss of either colour would cost the quorum."""
-AT_TOLERANCE = tuple(_unit(2 + level) for level in range(LEVELS))
+AT_TOLERANCE = tuple(_compute_cost_unit(2 + level) for level in range(LEVELS))
 """A configuration at the lowest tolerance of the path, at the next one, and so on."""
-DEAD_VOTER = _unit(2 + LEVELS)
+DEAD_VOTER = _compute_cost_unit(2 + LEVELS)
 """A change while a voter whose task has stopped still votes."""
-TRANSFER = _unit(3 + LEVELS)
+TRANSFER = _compute_cost_unit(3 + LEVELS)
 """A move of leadership."""
-EXPOSED_LEADER = _unit(4 + LEVELS)
+EXPOSED_LEADER = _compute_cost_unit(4 + LEVELS)
 """A change under a leader whose colour the quorum does not need."""
-AFTER_TRANSFER = _unit(5 + LEVELS)
+AFTER_TRANSFER = _compute_cost_unit(5 + LEVELS)
 """A change under a leader that stays. So leadership moves late, and a handover that rolls back is
 less likely to have to move it again."""
-WEAK_TRANSFER = _unit(6 + LEVELS)
+WEAK_TRANSFER = _compute_cost_unit(6 + LEVELS)
 """The tolerance that is missing while leadership moves."""
-UNLOCKED_LEADER = _unit(7 + LEVELS)
+UNLOCKED_LEADER = _compute_cost_unit(7 + LEVELS)
 """A change while the leader's task is not locked."""
-WEAK_RELEASE = _unit(8 + LEVELS)
+WEAK_RELEASE = _compute_cost_unit(8 + LEVELS)
 """The tolerance that is missing when a voter that should leave loses its lock: its task may stop at
 once."""
-OPERATION = _unit(9 + LEVELS)
+OPERATION = _compute_cost_unit(9 + LEVELS)
 """Any operation."""
 
 
@@ -191,7 +196,7 @@ class Votes:
     learners: int
     """How many learners should vote."""
     unlockable: int
-    """As the floor for ``QUORUM``, if the locks of others stay where they are."""
+    """How many votes of a quorum can't be locked, given the slots that external protection uses."""
 
     @property
     def quorum_without_blue(self) -> bool:
@@ -226,59 +231,65 @@ class Votes:
 
 
 def count_votes(voters: Iterable[tuple[NodeGroup, int]], budget: int) -> Votes:
-    """Count the voters of a configuration.
+    """Compute the quorum, tolerance and lock shortfalls of one configuration of voters.
 
-    ``voters``: how many nodes of each group vote. ``budget``: how many tasks ECS lets us lock.
+    ``voters`` pairs each group with its number of voters, and ``budget`` is how many tasks ECS lets
+    us lock.
     """
-    total = healthy = learners = blue = green = pinned = held = 0
-    gone = unhealthy_leaving = False
-    for group, here in voters:
-        total += here
-        pinned += group.size if group.pinned else 0
-        learners += group.size - here if group.learner else 0
+    total = healthy = learners = blue = green = protected_tasks = protected_voters = 0
+    has_stopped_voter = unhealthy_leaving = False
+    for group, voter_count in voters:
+        total += voter_count
+        protected_tasks += group.size if group.pinned else 0
+        learners += group.size - voter_count if group.learner else 0
         if group.healthy:
-            healthy += here
-            blue += here if group.colour is Colour.BLUE else 0
-            green += here if group.colour is Colour.GREEN else 0
-            held += here if group.pinned else 0
-        elif here:
-            gone = gone or group.colour is Colour.NONE
+            healthy += voter_count
+            blue += voter_count if group.colour is Colour.BLUE else 0
+            green += voter_count if group.colour is Colour.GREEN else 0
+            protected_voters += voter_count if group.pinned else 0
+        elif voter_count:
+            has_stopped_voter = has_stopped_voter or group.colour is Colour.NONE
             unhealthy_leaving = unhealthy_leaving or not group.goal
-    needed = quorum(total)
+    quorum_size = quorum(total)
     return Votes(
         total=total,
-        quorum=needed,
-        tolerance=healthy - needed,
+        quorum=quorum_size,
+        tolerance=healthy - quorum_size,
         healthy=healthy,
         blue=blue,
         green=green,
         floors={
-            LockCover.QUORUM: max(0, needed - min(healthy, budget)),
-            LockCover.EITHER: _least_exposed(healthy - needed, blue, green, budget),
+            LockCover.QUORUM: max(0, quorum_size - min(healthy, budget)),
+            LockCover.EITHER: _compute_either_shortfall(healthy - quorum_size, blue, green, budget),
             LockCover.NONE: 0,
         },
-        gone=gone,
+        gone=has_stopped_voter,
         unhealthy_leaving=unhealthy_leaving,
         learners=learners,
-        unlockable=max(0, needed - min(healthy, held + max(0, budget - pinned))),
+        unlockable=max(
+            0, quorum_size - min(healthy, protected_voters + max(0, budget - protected_tasks))
+        ),
     )
 
 
-def _least_exposed(spare: int, blue: int, green: int, budget: int) -> int:
-    """How many votes would be missing for a quorum if all unlocked tasks of one colour stopped,
-    with the locks spread as well as possible."""
-    short = 0
-    while max(0, blue - spare - short) + max(0, green - spare - short) > budget:
-        short += 1
-    return short
+def _compute_either_shortfall(tolerance: int, blue: int, green: int, budget: int) -> int:
+    """Return how many votes the quorum would lack if all unlocked tasks of one colour stopped, with
+    the ``budget`` of locks spread as well as possible.
+
+    Each colour can leave ``tolerance + shortfall`` healthy voters unlocked, and must lock the rest.
+    """
+    shortfall = 0
+    while max(0, blue - tolerance - shortfall) + max(0, green - tolerance - shortfall) > budget:
+        shortfall += 1
+    return shortfall
 
 
 FIELD = 5
-"""The bits that count nodes of one group."""
+"""The width of a field that counts one group's nodes."""
 COUNTER = (1 << FIELD) - 1
 """The bit mask of one group's count."""
 SUM = 8
-"""The bits that count nodes of all groups."""
+"""The width of a field that counts nodes across all groups."""
 TOTAL = (1 << SUM) - 1
 """The bit mask of a sum over all groups."""
 
@@ -312,57 +323,66 @@ class Layout:
 
     Before, it is 1 + (1 << 5) + (1 << 15) + (1 << 20) + … = 295731130162624888865. A test
     checks the table.
+
+    Each ``*_at`` attribute is a field's bit offset, in the table's order. ``lock_voter[i]`` is the
+    number to add to a state to lock a voter of group ``i``, and ``lock_other[i]`` a non-voter.
     """
 
     def __init__(self, groups: Sequence[NodeGroup]) -> None:
         self.groups = groups
-        size = len(groups)
-        self.voters_at = [FIELD * at for at in range(size)]
-        self.leader_at = FIELD * size
+        group_count = len(groups)
+        self.voters_at = [FIELD * index for index in range(group_count)]
+        self.leader_at = FIELD * group_count
         self.voters_mask = (1 << self.leader_at) - 1
-        plain = self.leader_at + FIELD
-        self.plain_mask = (1 << plain) - 1
-        self.locked_at = [plain + FIELD * at for at in range(size)]
-        self.others_at = [plain + FIELD * (size + at) for at in range(size)]
-        sums = plain + 2 * FIELD * size
+        plain_bits = self.leader_at + FIELD
+        self.plain_mask = (1 << plain_bits) - 1
+        self.locked_at = [plain_bits + FIELD * index for index in range(group_count)]
+        self.others_at = [
+            plain_bits + FIELD * (group_count + index) for index in range(group_count)
+        ]
+        sums_at = plain_bits + 2 * FIELD * group_count
         self.blue_at, self.green_at, self.total_at, self.stray_at, self.held_at = (
-            sums + SUM * at for at in range(5)
+            sums_at + SUM * index for index in range(5)
         )
         self.lock_other = [
-            (1 << at) + self._sums_of_lock(group)
-            for group, at in zip(groups, self.others_at, strict=True)
+            (1 << offset) + self._sums_of_lock(group)
+            for group, offset in zip(groups, self.others_at, strict=True)
         ]
         self.lock_voter = [
-            (1 << at) + self._sums_of_lock(group) + self._sums_of_vote(group)
-            for group, at in zip(groups, self.locked_at, strict=True)
+            (1 << offset) + self._sums_of_lock(group) + self._sums_of_vote(group)
+            for group, offset in zip(groups, self.locked_at, strict=True)
         ]
 
     def _sums_of_lock(self, group: NodeGroup) -> int:
-        """What one lock on a node of the group adds to the sums, whether the node votes or not."""
-        held = group.goal and group.healthy
-        stray = not group.goal and not group.pinned
-        return (1 << self.total_at) + (held << self.held_at) + (stray << self.stray_at)
+        """Return what one lock in this group adds to the table's last three fields."""
+        is_healthy_goal = group.goal and group.healthy
+        is_ours_outside_goal = not group.goal and not group.pinned
+        return (
+            (1 << self.total_at)
+            + (is_healthy_goal << self.held_at)
+            + (is_ours_outside_goal << self.stray_at)
+        )
 
     def _sums_of_vote(self, group: NodeGroup) -> int:
-        """What that lock also adds to the sums if the node votes."""
+        """Return what locking one of this group's voters adds to the blue or green field."""
         if not group.healthy:
             return 0
         return 1 << (self.green_at if group.colour is Colour.GREEN else self.blue_at)
 
     def pack(self, counts: Sequence[Counts]) -> int:
-        """The state in which the groups have these counts, and the leader still leads."""
+        """Encode each group's counts, and the current leader's group, as a state."""
         state = 0
-        for at, (group, here) in enumerate(zip(self.groups, counts, strict=True)):
-            state += here.voters << self.voters_at[at]
-            state += here.locked * self.lock_voter[at]
-            state += here.others * self.lock_other[at]
-            state += at << self.leader_at if group.leads else 0
+        for index, (group, group_counts) in enumerate(zip(self.groups, counts, strict=True)):
+            state += group_counts.voters << self.voters_at[index]
+            state += group_counts.locked * self.lock_voter[index]
+            state += group_counts.others * self.lock_other[index]
+            state += index << self.leader_at if group.leads else 0
         return state
 
     def leader(self, state: int) -> int:
-        """The group that leads."""
+        """Return the index of the leader's group."""
         return state >> self.leader_at & COUNTER
 
     def locked_votes(self, state: int) -> int:
-        """How many healthy voters are locked."""
+        """Count the healthy voters that are locked."""
         return (state >> self.blue_at & TOTAL) + (state >> self.green_at & TOTAL)

@@ -35,6 +35,20 @@ Leadership moves only from nodes that should leave to nodes that stay, and from 
 capabilities to fully capable ones. None of this depends on where the search began, and every edge
 costs something. So whoever does the first step of the best path and searches again finds the rest
 of that path, and never goes in circles.
+
+Terms:
+
+- A *group* is a set of interchangeable nodes. The *goal* is the groups that should vote in the end.
+- A *plain* state has only the voter counts and the leader's group, without the locks.
+  ``voter_bits`` has only the voter counts.
+- The *cover* is what the locks must protect: a locked quorum (``QUORUM``), a quorum that survives
+  if the unlocked tasks of either colour stop (``EITHER``), or nothing (``NONE``). The *shortfall*
+  is the number of votes by which the locks miss the cover.
+- ``state >> offset & mask`` reads a counter. Each group has counters for its voters
+  (``voters_at``), locked voters (``locked_at``) and locked non-voters (``others_at``). The totals
+  count locked healthy voters (``blue_at``, ``green_at``), all locks (``total_at``), our locks
+  outside the goal (``stray_at``), and locks on the goal's healthy nodes (``held_at``).
+- Adding ``lock_voter[i]`` or ``lock_other[i]`` to a state locks a voter or non-voter of group ``i``.
 """
 
 from __future__ import annotations
@@ -80,7 +94,7 @@ PlainEdge = tuple[Move, int, int, int]
 
 
 class Space(Layout):
-    """All states that a problem may reach."""
+    """The graph of states that one problem can reach, with caches for repeated searches."""
 
     def __init__(self, problem: Problem) -> None:
         super().__init__(problem.groups)
@@ -88,112 +102,133 @@ class Space(Layout):
         self.paths: dict[int, tuple[Operation, ...] | None] = {}
         """The paths that were found, by the state that they start from."""
         self._votes: dict[int, Votes] = {}
-        self._plain: dict[tuple[int, int], int | None] = {}
+        self._plain_costs: dict[tuple[int, int], int | None] = {}
         self._edges: dict[tuple[int, int], list[PlainEdge]] = {}
         self.goal_voters = sum(
-            group.size << at
-            for group, at in zip(problem.groups, self.voters_at, strict=True)
+            group.size << offset
+            for group, offset in zip(problem.groups, self.voters_at, strict=True)
             if group.goal
         )
         """The low bits of a state in which the goal votes, and nobody else."""
-        self._here = (
-            sum(voters << at for voters, at in zip(problem.here, self.voters_at, strict=True))
+        # The voter counts under which steps were refused, if any were.
+        self._refusal_voter_bits = (
+            sum(
+                voters << offset
+                for voters, offset in zip(problem.here, self.voters_at, strict=True)
+            )
             if problem.here
             else None
         )
         goal = self.votes(self.goal_voters)
         self.goal_tolerance = goal.tolerance
         """The tolerance when the goal votes."""
-        strict = problem.cover is LockCover.QUORUM
-        self.goal_unlockable = goal.floors[LockCover.QUORUM] if strict else goal.unlockable
+        needs_locked_quorum = problem.cover is LockCover.QUORUM
+        self.goal_unlockable = (
+            goal.floors[LockCover.QUORUM] if needs_locked_quorum else goal.unlockable
+        )
         """How many votes of the goal's quorum cannot be locked."""
         self.goal_locks = goal.quorum - self.goal_unlockable
         """How many votes of the goal must be locked in the end."""
-        self._forward = problem.locks_green and not problem.released_tasks_stop
-        self._goal_green = goal.green if self._forward else 0
-        self._green = [at for at, one in enumerate(self.groups) if one.colour is Colour.GREEN]
-        theirs = sum(one.size for one in self.groups if one.pinned and not one.goal)
-        self._green_fits = self._goal_green + theirs <= problem.budget
+        self._is_locking_green_goal = problem.locks_green and not problem.released_tasks_stop
+        self._goal_green = goal.green if self._is_locking_green_goal else 0
+        self._green_groups = [
+            index for index, group in enumerate(self.groups) if group.colour is Colour.GREEN
+        ]
+        external_locks = sum(group.size for group in self.groups if group.pinned and not group.goal)
+        self._green_fits_budget = self._goal_green + external_locks <= problem.budget
 
     def missing(self, state: int) -> int:
-        """How many locks are missing until a quorum of healthy voters is locked."""
-        lacking = self.votes(state & self.voters_mask).quorum - self.locked_votes(state)
-        return lacking if lacking > 0 else 0
+        """Return how many more healthy voters must be locked to make a locked quorum."""
+        missing = self.votes(state & self.voters_mask).quorum - self.locked_votes(state)
+        return missing if missing > 0 else 0
 
     def exposed(self, state: int) -> int:
-        """In a handover to green: how many healthy green voters a rollback would stop."""
-        green = self.votes(state & self.voters_mask).green if self._forward else 0
+        """In a handover to green, count the healthy green voters that a rollback would stop."""
+        green = self.votes(state & self.voters_mask).green if self._is_locking_green_goal else 0
         return max(0, green - (state >> self.green_at & TOTAL))
 
     def uncovered(self, state: int) -> int:
-        """How many locks are missing until they protect what they must."""
+        """Return by how many votes the state's locks miss the problem's cover."""
         if self.problem.cover is LockCover.QUORUM:
             return self.missing(state)
         return self._uncovered_of(state, self.votes(state & self.voters_mask))
 
     def _uncovered_of(self, state: int, votes: Votes | Tally) -> int:
-        """Like :meth:`uncovered`, for the state's locks with these votes."""
+        """Return by how many votes the state's locks would miss the cover with these ``votes``."""
         if self.problem.cover is LockCover.NONE:
             return 0
         if self.problem.cover is LockCover.QUORUM:
             return max(0, votes.quorum - self.locked_votes(state))
-        loose_blue = votes.blue - (state >> self.blue_at & TOTAL)
-        loose_green = votes.green - (state >> self.green_at & TOTAL)
-        return max(0, votes.quorum - votes.healthy + max(loose_blue, loose_green))
+        unlocked_blue = votes.blue - (state >> self.blue_at & TOTAL)
+        unlocked_green = votes.green - (state >> self.green_at & TOTAL)
+        return max(0, votes.quorum - votes.healthy + max(unlocked_blue, unlocked_green))
 
-    def votes(self, voters: int) -> Votes:
-        """The vote counts and tolerance of ``voters``, the low bits of a state."""
-        known = self._votes.get(voters)
-        if known is None:
-            each = (voters >> at & COUNTER for at in self.voters_at)
-            known = count_votes(zip(self.groups, each, strict=True), self.problem.budget)
-            self._votes[voters] = known
-        return known
+    def votes(self, voter_bits: int) -> Votes:
+        """Return the quorum, tolerance and other figures for these voters, computing them once."""
+        votes = self._votes.get(voter_bits)
+        if votes is None:
+            counts = (voter_bits >> offset & COUNTER for offset in self.voters_at)
+            votes = count_votes(zip(self.groups, counts, strict=True), self.problem.budget)
+            self._votes[voter_bits] = votes
+        return votes
 
     def is_goal(self, state: int) -> bool:
-        """Whether the goal votes and leads, has its locks, and we lock nothing else."""
-        stray = state >> self.stray_at & TOTAL
-        enough = self.locked_votes(state) >= self.goal_locks and not self.exposed(state)
-        return not stray and enough and self._is_plain_goal(state & self.plain_mask)
+        """Whether only the goal's nodes vote and lead, enough are locked, and we lock no others."""
+        locks_outside_goal = state >> self.stray_at & TOTAL
+        has_enough_locks = self.locked_votes(state) >= self.goal_locks and not self.exposed(state)
+        return (
+            not locks_outside_goal
+            and has_enough_locks
+            and self._is_plain_goal(state & self.plain_mask)
+        )
 
     def _is_plain_goal(self, plain: int) -> bool:
-        leads = self.groups[self.leader(plain)]
-        return leads.goal and plain & self.voters_mask == self.goal_voters
+        """Whether exactly the goal's nodes vote and one of them leads, ignoring locks."""
+        leader = self.groups[self.leader(plain)]
+        return leader.goal and plain & self.voters_mask == self.goal_voters
 
     # Edges
 
-    def edges(self, state: int, weakest: int) -> Iterator[Edge]:
-        """The operations allowed on a path whose tolerance is never below ``weakest``."""
-        uncovered = self.uncovered(state)
-        price = OPERATION + (UNLOCKED_QUORUM if self.missing(state) or self.exposed(state) else 0)
-        yield from self._lock_edges(state, uncovered, price)
-        if uncovered and uncovered > self._least_uncovered(state):
+    def edges(self, state: int, min_tolerance: int) -> Iterator[Edge]:
+        """Yield the operations that are allowed in ``state`` and keep ``min_tolerance``.
+
+        The members and the leader may only change once the shortfall is as small as it can be, and
+        no change may increase it, even briefly.
+        """
+        shortfall = self.uncovered(state)
+        cost = OPERATION + (UNLOCKED_QUORUM if self.missing(state) or self.exposed(state) else 0)
+        yield from self._lock_edges(state, shortfall, cost)
+        if shortfall and shortfall > self._least_uncovered(state):
             return
         leader_locks = state >> self.locked_at[self.leader(state)] & COUNTER
-        price += 0 if leader_locks else UNLOCKED_LEADER
-        for operation, after, extra in self._change_edges(state, weakest):
-            if self.uncovered(after) > uncovered or (operation.move is Move.ELECT and leader_locks):
+        cost += 0 if leader_locks else UNLOCKED_LEADER
+        for operation, after, change_cost in self._change_edges(state, min_tolerance):
+            if self.uncovered(after) > shortfall or (operation.move is Move.ELECT and leader_locks):
                 continue
-            meanwhile = self._meanwhile(operation.move, state)
-            if meanwhile and self._uncovered_of(state, meanwhile) > uncovered:
+            interim = self._meanwhile(operation.move, state)
+            if interim and self._uncovered_of(state, interim) > shortfall:
                 continue
-            yield operation, after, price + extra
+            yield operation, after, cost + change_cost
 
     def _least_uncovered(self, state: int) -> int:
-        """How many locks are missing even if those that may move are spread as well as possible."""
+        """Return the smallest shortfall that moving locks could achieve with the state's voters.
+
+        If green voters must stay locked, only the rest of the lock budget can move.
+        """
         votes, cover = self.votes(state & self.voters_mask), self.problem.cover
         if not (self.problem.locks_green or self.problem.released_tasks_stop):
             return votes.floors[cover]
-        held = sum(state >> self.locked_at[at] & COUNTER for at in self._green)
-        places = max(0, self.problem.budget - held)
+        green_locks = sum(state >> self.locked_at[index] & COUNTER for index in self._green_groups)
+        movable_locks = max(0, self.problem.budget - green_locks)
         if cover is LockCover.QUORUM:
-            short = votes.quorum - (state >> self.green_at & TOTAL) - places
+            shortfall = votes.quorum - (state >> self.green_at & TOTAL) - movable_locks
         else:
-            short = votes.blue - votes.tolerance - places
-        return max(votes.floors[cover], short)
+            shortfall = votes.blue - votes.tolerance - movable_locks
+        return max(votes.floors[cover], shortfall)
 
     def _meanwhile(self, move: Move, state: int) -> Tally | None:
-        """The votes in the middle of the move; ``None``: it has no middle."""
+        """Return the votes while a new voter catches up (``JOIN``) or the leader is down
+        (``ELECT``). Other moves have no such interim, and return ``None``."""
         if move not in (Move.JOIN, Move.ELECT):
             return None
         votes = self.votes(state & self.voters_mask)
@@ -201,209 +236,262 @@ class Space(Layout):
             return votes.while_joining()
         return votes.while_electing(self.groups[self.leader(state)].colour)
 
-    def _lock_edges(self, state: int, uncovered: int, price: int) -> Iterator[Edge]:
-        free = state >> self.total_at & TOTAL < self.problem.budget
-        for at, group in enumerate(self.groups):
-            voters = state >> self.voters_at[at] & COUNTER
-            locked = state >> self.locked_at[at] & COUNTER
-            others = state >> self.others_at[at] & COUNTER
-            if group.healthy and free:
+    def _lock_edges(self, state: int, shortfall: int, cost: int) -> Iterator[Edge]:
+        """Yield every allowed lock or release of one task. No release may increase
+        ``shortfall``."""
+        has_free_slot = state >> self.total_at & TOTAL < self.problem.budget
+        for index, group in enumerate(self.groups):
+            voters = state >> self.voters_at[index] & COUNTER
+            locked = state >> self.locked_at[index] & COUNTER
+            locked_non_voters = state >> self.others_at[index] & COUNTER
+            if group.healthy and has_free_slot:
                 if locked < voters:
-                    yield Operation(Move.LOCK, at, voting=True), state + self.lock_voter[at], price
-                if group.goal and voters + others < group.size:
-                    yield Operation(Move.LOCK, at), state + self.lock_other[at], price
+                    yield (
+                        Operation(Move.LOCK, index, voting=True),
+                        state + self.lock_voter[index],
+                        cost,
+                    )
+                if group.goal and voters + locked_non_voters < group.size:
+                    yield Operation(Move.LOCK, index), state + self.lock_other[index], cost
             if group.pinned:
                 continue  # not ours to release
-            if group.goal and free:
+            if group.goal and has_free_slot:
                 continue  # a lock that the goal needs is released only if no slot is free
-            if others:
-                yield Operation(Move.RELEASE, at), state - self.lock_other[at], price
+            if locked_non_voters:
+                yield Operation(Move.RELEASE, index), state - self.lock_other[index], cost
             if locked:
-                after = state - self.lock_voter[at]
-                if self.uncovered(after) <= uncovered and self._may_release(at, after):
-                    loose = _price_of_release(group, self.votes(state & self.voters_mask))
-                    yield Operation(Move.RELEASE, at, voting=True), after, price + loose
+                after = state - self.lock_voter[index]
+                if self.uncovered(after) <= shortfall and self._may_release(index, after):
+                    release_cost = _compute_release_cost(
+                        group, self.votes(state & self.voters_mask)
+                    )
+                    yield Operation(Move.RELEASE, index, voting=True), after, cost + release_cost
 
-    def _may_release(self, at: int, after: int) -> bool:
-        problem, group = self.problem, self.groups[at]
-        voters = after & self.voters_mask
-        last = voters == self.goal_voters + (1 << self.voters_at[at])
-        if last and at == self.leader(after) and not problem.transfer:
-            return True
+    def _may_release(self, index: int, after: int) -> bool:
+        """Whether a voter of group ``index`` may be unlocked, resulting in the state ``after``.
+
+        If unlocking makes the task stop, the voters that are sure to stay must still meet the
+        policy.
+        """
+        problem, group = self.problem, self.groups[index]
+        voter_bits = after & self.voters_mask
+        is_last_to_leave = voter_bits == self.goal_voters + (1 << self.voters_at[index])
+        if is_last_to_leave and index == self.leader(after) and not problem.transfer:
+            return True  # this leader can only leave by being stopped
         if group.colour is Colour.GREEN and (problem.locks_green or problem.released_tasks_stop):
             return False
         if _needs_no_lock(group) or not group.healthy or not problem.released_tasks_stop:
             return True
         staying = sum(
-            after >> (self.voters_at if _needs_no_lock(one) else self.locked_at)[each] & COUNTER
-            for each, one in enumerate(self.groups)
-            if one.healthy
+            after >> (self.voters_at if _needs_no_lock(other) else self.locked_at)[other_index]
+            & COUNTER
+            for other_index, other in enumerate(self.groups)
+            if other.healthy
         )
-        return staying >= max(problem.minimum_voters, self.votes(voters).quorum + problem.tolerance)
+        return staying >= max(
+            problem.minimum_voters, self.votes(voter_bits).quorum + problem.tolerance
+        )
 
     def _votes_only_locked(self, group: NodeGroup) -> bool:
         return self.problem.locks_green and group.colour is Colour.GREEN
 
-    def _change_edges(self, state: int, weakest: int) -> Iterator[Edge]:
-        """The changes of members and leader, with the locks of the nodes that they concern."""
+    def _change_edges(self, state: int, min_tolerance: int) -> Iterator[Edge]:
+        """Yield the membership and leader changes, as edges between full states.
+
+        A promotion or removal has one edge for a locked node and one for an unlocked node, if the
+        group has such nodes. A locked node's lock moves between the non-voter and voter counters.
+        """
         before = state & self.plain_mask
-        for move, at, plain, price in self._known_edges(before, weakest):
+        for move, index, plain, cost in self._known_edges(before, min_tolerance):
             after = state - before + plain
-            voters = state >> self.voters_at[at] & COUNTER
-            locked = state >> self.locked_at[at] & COUNTER
-            others = state >> self.others_at[at] & COUNTER
-            locked_node_votes = self.lock_voter[at] - self.lock_other[at]
+            voters = state >> self.voters_at[index] & COUNTER
+            locked = state >> self.locked_at[index] & COUNTER
+            locked_non_voters = state >> self.others_at[index] & COUNTER
+            lock_role_change = self.lock_voter[index] - self.lock_other[index]
             if move in (Move.PROMOTE, Move.JOIN):
-                if others:
-                    yield Operation(move, at, locked=True), after + locked_node_votes, price
-                group = self.groups[at]
-                if voters + others < group.size and not self._votes_only_locked(group):
-                    yield Operation(move, at), after, price
+                if locked_non_voters:
+                    yield Operation(move, index, locked=True), after + lock_role_change, cost
+                group = self.groups[index]
+                if voters + locked_non_voters < group.size and not self._votes_only_locked(group):
+                    yield Operation(move, index), after, cost
             elif move is Move.REMOVE:
                 if locked:
-                    yield Operation(move, at, locked=True), after - locked_node_votes, price
+                    yield Operation(move, index, locked=True), after - lock_role_change, cost
                 if locked < voters:
-                    yield Operation(move, at), after, price
+                    yield Operation(move, index), after, cost
             else:
-                yield Operation(move, at), after, price
+                yield Operation(move, index), after, cost
 
-    def _known_edges(self, plain: int, weakest: int) -> list[PlainEdge]:
-        key = (plain, weakest)
-        known = self._edges.get(key)
-        if known is None:
-            edges = (*self._plain_edges(plain, weakest), *self._elections(plain, weakest))
-            known = self._edges[key] = [
-                (move, at, after, price + middle)
-                for move, at, after, price in edges
-                if (middle := self._pass_through(move, plain, weakest)) is not None
+    def _known_edges(self, plain: int, min_tolerance: int) -> list[PlainEdge]:
+        """Return the allowed changes from a plain state, with interim costs, computing them
+        once."""
+        key = (plain, min_tolerance)
+        allowed = self._edges.get(key)
+        if allowed is None:
+            edges = (
+                *self._plain_edges(plain, min_tolerance),
+                *self._elections(plain, min_tolerance),
+            )
+            allowed = self._edges[key] = [
+                (move, index, after, cost + interim_cost)
+                for move, index, after, cost in edges
+                if (interim_cost := self._pass_through(move, plain, min_tolerance)) is not None
             ]
-        return known
+        return allowed
 
-    def _pass_through(self, move: Move, plain: int, weakest: int) -> int | None:
-        """What the middle of the move costs; ``None``: it is not allowed."""
-        meanwhile = self._meanwhile(move, plain)
-        if meanwhile is None:
+    def _pass_through(self, move: Move, plain: int, min_tolerance: int) -> int | None:
+        """Return the cost of the moment during a join or an election when one voter is down.
+
+        Returns 0 for other moves, and ``None`` if the tolerance would fall too low. The module's
+        docstring explains the exception for a fully healthy cluster.
+        """
+        interim = self._meanwhile(move, plain)
+        if interim is None:
             return 0
         before = self.votes(plain & self.voters_mask)
-        excused = self.problem.released_tasks_stop and before.healthy == before.total
-        required = 0 if excused else min(self.problem.tolerance, before.tolerance)
-        tolerance = meanwhile.healthy - meanwhile.quorum
-        if tolerance < max(weakest, required):
+        may_use_up_tolerance = self.problem.released_tasks_stop and before.healthy == before.total
+        required = 0 if may_use_up_tolerance else min(self.problem.tolerance, before.tolerance)
+        tolerance = interim.healthy - interim.quorum
+        if tolerance < max(min_tolerance, required):
             return None
-        return AT_TOLERANCE[min(tolerance - weakest, LEVELS - 1)]
+        return AT_TOLERANCE[min(tolerance - min_tolerance, LEVELS - 1)]
 
-    def _elections(self, plain: int, weakest: int) -> Iterator[PlainEdge]:
-        """The edges that stop the last leaving voter, a leader that cannot transfer leadership."""
+    def _elections(self, plain: int, min_tolerance: int) -> Iterator[PlainEdge]:
+        """Yield the edges that stop the leader to force an election, one for each possible winning
+        group. This applies if it's the last voter to leave, and leadership can't be transferred."""
         if self.problem.transfer or not self.problem.removal:
             return
-        voters, leading = plain & self.voters_mask, self.leader(plain)
-        leader, votes = self.groups[leading], self.votes(voters)
-        last = voters == self.goal_voters + (1 << self.voters_at[leading])
-        entry = self._enter(self.goal_voters, votes, weakest) if last and leader.healthy else None
-        if entry is None:
+        voter_bits, leader_index = plain & self.voters_mask, self.leader(plain)
+        leader, votes = self.groups[leader_index], self.votes(voter_bits)
+        is_last_to_leave = voter_bits == self.goal_voters + (1 << self.voters_at[leader_index])
+        entry_cost = (
+            self._enter(self.goal_voters, votes, min_tolerance)
+            if is_last_to_leave and leader.healthy
+            else None
+        )
+        if entry_cost is None:
             return
-        price = entry + self._price_of_change(leader, votes) + _price_of_transfer(votes)
-        for at, group in enumerate(self.groups):
+        cost = entry_cost + self._price_of_change(leader, votes) + _compute_transfer_cost(votes)
+        for index, group in enumerate(self.groups):
             if group.goal and group.healthy and group.fully_capable:
-                yield Move.ELECT, at, self.goal_voters + (at << self.leader_at), price
+                yield Move.ELECT, index, self.goal_voters + (index << self.leader_at), cost
 
-    def _plain_edges(self, plain: int, weakest: int) -> Iterator[PlainEdge]:
-        """The changes of members and leader, without regard to the locks."""
+    def _plain_edges(self, plain: int, min_tolerance: int) -> Iterator[PlainEdge]:
+        """Yield each group's allowed promotion, leadership transfer and removal, ignoring locks."""
         groups = self.groups
-        voters = plain & self.voters_mask
-        votes = self.votes(voters)
-        leading = self.leader(plain)
-        leader = groups[leading]
-        price = self._price_of_change(leader, votes)
-        here_and_now = voters == self._here
-        for at, group in enumerate(groups):
-            here = voters >> self.voters_at[at] & COUNTER
-            one = 1 << self.voters_at[at]
-            refused = group.refused if here_and_now else ()
+        voter_bits = plain & self.voters_mask
+        votes = self.votes(voter_bits)
+        leader_index = self.leader(plain)
+        leader = groups[leader_index]
+        cost = self._price_of_change(leader, votes)
+        refusals_apply = voter_bits == self._refusal_voter_bits
+        for index, group in enumerate(groups):
+            voter_count = voter_bits >> self.voters_at[index] & COUNTER
+            one_voter = 1 << self.voters_at[index]
+            refused = group.refused if refusals_apply else ()
             first_step = StepKind.PROMOTE if group.learner else StepKind.ADMIT
             may_promote = first_step not in refused and self._may_promote(group, leader, votes)
-            if group.goal and here < group.size and may_promote:
-                entry = self._enter(voters + one, votes, weakest)
-                if entry is not None:
-                    learns = group.learner or self.problem.learners
-                    yield Move.PROMOTE if learns else Move.JOIN, at, plain + one, price + entry
-            if here and StepKind.TRANSFER not in refused and self._may_lead(group, leader):
+            if group.goal and voter_count < group.size and may_promote:
+                entry_cost = self._enter(voter_bits + one_voter, votes, min_tolerance)
+                if entry_cost is not None:
+                    via_learner = group.learner or self.problem.learners
+                    yield (
+                        Move.PROMOTE if via_learner else Move.JOIN,
+                        index,
+                        plain + one_voter,
+                        cost + entry_cost,
+                    )
+            if voter_count and StepKind.TRANSFER not in refused and self._may_lead(group, leader):
                 yield (
                     Move.TRANSFER,
-                    at,
-                    plain + ((at - leading) << self.leader_at),
-                    _price_of_transfer(votes),
+                    index,
+                    plain + ((index - leader_index) << self.leader_at),
+                    _compute_transfer_cost(votes),
                 )
-            may_remove = StepKind.REMOVE not in refused and self._may_remove(at, leading, votes)
-            if not group.goal and here and may_remove:
-                entry = self._enter(voters - one, votes, weakest)
-                if entry is not None:
-                    yield Move.REMOVE, at, plain - one, price + entry
+            may_remove = StepKind.REMOVE not in refused and self._may_remove(
+                index, leader_index, votes
+            )
+            if not group.goal and voter_count and may_remove:
+                entry_cost = self._enter(voter_bits - one_voter, votes, min_tolerance)
+                if entry_cost is not None:
+                    yield Move.REMOVE, index, plain - one_voter, cost + entry_cost
 
     def _may_promote(self, group: NodeGroup, leader: NodeGroup, votes: Votes) -> bool:
         return group.healthy and (group.learner or self._may_admit(leader, votes))
 
     def _may_admit(self, leader: NodeGroup, votes: Votes) -> bool:
-        closed = self.problem.strict and votes.healthy < votes.total
+        """Whether the server would accept a new member now. Unwanted learners only use up learner
+        slots if the leader can't remove them."""
+        refuses_joins = self.problem.strict and votes.healthy < votes.total
         learners = votes.learners + (0 if leader.fully_capable else self.problem.leftover)
-        return not closed and (not self.problem.learners or learners < self.problem.learners)
+        return not refuses_joins and (not self.problem.learners or learners < self.problem.learners)
 
     def _may_lead(self, group: NodeGroup, leader: NodeGroup) -> bool:
-        wanted = (group.goal and not leader.goal) or not leader.fully_capable
-        return wanted and group.fully_capable and group.healthy and self.problem.transfer
+        """Whether leadership can move to ``group``, and would enter the goal or leave a limited
+        node."""
+        is_useful = (group.goal and not leader.goal) or not leader.fully_capable
+        return is_useful and group.fully_capable and group.healthy and self.problem.transfer
 
-    def _may_remove(self, at: int, leading: int, votes: Votes) -> bool:
-        able = self.problem.removal and self.groups[leading].fully_capable
-        if not able or at == leading:
+    def _may_remove(self, index: int, leader_index: int, votes: Votes) -> bool:
+        """Whether a voter of group ``index`` may be removed. Unhealthy voters must leave first."""
+        can_remove = self.problem.removal and self.groups[leader_index].fully_capable
+        if not can_remove or index == leader_index:
             return False
-        return not self.groups[at].healthy or not votes.unhealthy_leaving
+        return not self.groups[index].healthy or not votes.unhealthy_leaving
 
     def _price_of_change(self, leader: NodeGroup, votes: Votes) -> int:
-        """The cost of a membership change that depends on the configuration before it."""
-        price = EXPOSED_LEADER if votes.quorum_without(leader.colour) else 0
-        price += AFTER_TRANSFER if leader.goal else 0
-        return price + (DEAD_VOTER if votes.gone else 0)
+        """Return the penalties for changing members under this leader and these voters.
 
-    def _enter(self, voters: int, before: Votes, weakest: int) -> int | None:
-        """What it costs to get to a configuration of voters; ``None``: it is not allowed."""
-        votes = self.votes(voters)
+        They apply if the quorum doesn't need the leader's colour, if leadership has already moved
+        to the goal (it should move late), and if a stopped task still has a vote.
+        """
+        cost = EXPOSED_LEADER if votes.quorum_without(leader.colour) else 0
+        cost += AFTER_TRANSFER if leader.goal else 0
+        return cost + (DEAD_VOTER if votes.gone else 0)
+
+    def _enter(self, voter_bits: int, before: Votes, min_tolerance: int) -> int | None:
+        """Return the cost of changing to these voters, or ``None`` if the safety rules forbid it.
+
+        A lower tolerance costs more, and so does a quorum that needs both colours (``MIXED``).
+        """
+        votes = self.votes(voter_bits)
         problem = self.problem
-        if votes.tolerance < max(0, weakest, min(problem.tolerance, before.tolerance)):
+        if votes.tolerance < max(0, min_tolerance, min(problem.tolerance, before.tolerance)):
             return None
         if votes.healthy < min(problem.minimum_voters, before.healthy):
             return None
         if votes.floors[problem.cover] > before.floors[problem.cover]:
             return None
-        level = min(votes.tolerance - weakest, LEVELS - 1)
+        level = min(votes.tolerance - min_tolerance, LEVELS - 1)
         return AT_TOLERANCE[level] + (MIXED if votes.mixed else 0)
 
     # The least that a path from here can cost
 
-    def remaining(self, state: int, weakest: int) -> int | None:
-        """The least that a path to the goal costs; ``None``: there is none. Only the costs that the
-        locks cause may be too low."""
-        plain = self._best_plain(state & self.plain_mask, weakest)
-        held = state >> self.held_at & TOTAL
-        if plain is None or (held < self._goal_green and not self._green_fits):
+    def remaining(self, state: int, min_tolerance: int) -> int | None:
+        """Return a lower bound on the cost to the goal (A*'s heuristic), or ``None`` if the goal is
+        unreachable. Only the costs of locking may be underestimated."""
+        plain_cost = self._best_plain(state & self.plain_mask, min_tolerance)
+        locks_in_goal = state >> self.held_at & TOTAL
+        if plain_cost is None or (locks_in_goal < self._goal_green and not self._green_fits_budget):
             return None
-        steps = state >> self.stray_at & TOTAL
-        steps += max(0, max(self.goal_locks, self._goal_green) - held)
-        repair = max(0, self.missing(state) - self.goal_unlockable)
-        return plain + steps * OPERATION + repair * UNLOCKED_QUORUM
+        lock_operations = state >> self.stray_at & TOTAL
+        lock_operations += max(0, max(self.goal_locks, self._goal_green) - locks_in_goal)
+        missing_locks = max(0, self.missing(state) - self.goal_unlockable)
+        return plain_cost + lock_operations * OPERATION + missing_locks * UNLOCKED_QUORUM
 
-    def _best_plain(self, plain: int, weakest: int) -> int | None:
-        """What the best path would cost if locks were free and unlimited. A path never undoes a
-        change, so there are no cycles."""
-        key = (plain, weakest)
-        if key in self._plain:
-            return self._plain[key]
+    def _best_plain(self, plain: int, min_tolerance: int) -> int | None:
+        """Return the best path's cost if locks were free and unlimited, or ``None`` if there is no
+        path. The recursion ends because a path never undoes a change."""
+        key = (plain, min_tolerance)
+        if key in self._plain_costs:
+            return self._plain_costs[key]
         best: int | None = 0 if self._is_plain_goal(plain) else None
         if best is None:
-            for _, _, after, price in self._known_edges(plain, weakest):
-                rest = self._best_plain(after, weakest)
-                if rest is not None and (best is None or OPERATION + price + rest < best):
-                    best = OPERATION + price + rest
-        self._plain[key] = best
+            for _, _, after, cost in self._known_edges(plain, min_tolerance):
+                rest = self._best_plain(after, min_tolerance)
+                if rest is not None and (best is None or OPERATION + cost + rest < best):
+                    best = OPERATION + cost + rest
+        self._plain_costs[key] = best
         return best
 
 
@@ -413,18 +501,19 @@ def _needs_no_lock(group: NodeGroup) -> bool:
     return group.goal and group.colour is not Colour.GREEN
 
 
-def _price_of_release(group: NodeGroup, votes: Votes) -> int:
-    """The cost of releasing a voter's lock, on top of the operation itself."""
-    return 0 if group.goal or not group.healthy else _missing_tolerance(votes) * WEAK_RELEASE
+def _compute_release_cost(group: NodeGroup, votes: Votes) -> int:
+    """Return the penalty for unlocking a healthy voter outside the goal, whose task may then stop
+    at once. A lower tolerance costs more."""
+    return 0 if group.goal or not group.healthy else _count_missing_tolerance(votes) * WEAK_RELEASE
 
 
-def _price_of_transfer(votes: Votes) -> int:
-    """The cost of a leadership transfer: the lower the tolerance meanwhile, the higher."""
-    return TRANSFER + _missing_tolerance(votes) * WEAK_TRANSFER
+def _compute_transfer_cost(votes: Votes) -> int:
+    """Return the cost of a leadership transfer, which is higher at a lower tolerance."""
+    return TRANSFER + _count_missing_tolerance(votes) * WEAK_TRANSFER
 
 
-def _missing_tolerance(votes: Votes) -> int:
-    """How many levels a tolerance is below the highest that the search distinguishes."""
+def _count_missing_tolerance(votes: Votes) -> int:
+    """Return how far the tolerance is below the highest level that the search distinguishes."""
     return max(0, LEVELS - votes.tolerance)
 
 
@@ -432,26 +521,29 @@ _space = functools.lru_cache(maxsize=64)(Space)
 
 
 def search(problem: Problem, start: Sequence[Counts]) -> tuple[Operation, ...] | None:
-    """The best path from ``start``; empty: nothing is left to do; ``None``: there is no path."""
+    """Return the best path from ``start``, which is empty at the goal, or ``None`` if there is
+    none."""
     space = _space(problem)
     packed = space.pack(start)
     if packed not in space.paths:
-        space.paths[packed] = _safest(space, packed)
+        space.paths[packed] = _find_safest_path(space, packed)
     return space.paths[packed]
 
 
-def _safest(space: Space, start: int) -> tuple[Operation, ...] | None:
-    """The cheapest of the paths whose lowest tolerance is the highest."""
-    for weakest in range(space.goal_tolerance, -1, -1):
-        path = _cheapest(space, start, weakest)
+def _find_safest_path(space: Space, start: int) -> tuple[Operation, ...] | None:
+    """Return the cheapest of the paths that have the highest minimum tolerance."""
+    for min_tolerance in range(space.goal_tolerance, -1, -1):
+        path = _find_cheapest_path(space, start, min_tolerance)
         if path is not None:
             return path
     return None
 
 
-def _cheapest(space: Space, start: int, weakest: int) -> tuple[Operation, ...] | None:
-    """The cheapest path on which the tolerance is never below ``weakest``."""
-    estimate = space.remaining(start, weakest)
+def _find_cheapest_path(
+    space: Space, start: int, min_tolerance: int
+) -> tuple[Operation, ...] | None:
+    """Run A* to find the cheapest path whose tolerance never falls below ``min_tolerance``."""
+    estimate = space.remaining(start, min_tolerance)
     if estimate is None:
         return None
     order = count()
@@ -464,13 +556,13 @@ def _cheapest(space: Space, start: int, weakest: int) -> tuple[Operation, ...] |
         if state in closed:
             continue
         if space.is_goal(state):
-            return _operations(came_from, state)
+            return _reconstruct_path(came_from, state)
         closed.add(state)
-        for operation, after, price in space.edges(state, weakest):
-            total = cost + price
+        for operation, after, edge_cost in space.edges(state, min_tolerance):
+            total = cost + edge_cost
             if after in closed or total >= costs.get(after, total + 1):
                 continue
-            rest = space.remaining(after, weakest)
+            rest = space.remaining(after, min_tolerance)
             if rest is None:
                 continue
             costs[after] = total
@@ -481,7 +573,9 @@ def _cheapest(space: Space, start: int, weakest: int) -> tuple[Operation, ...] |
     return None
 
 
-def _operations(came_from: dict[int, tuple[int, Operation]], state: int) -> tuple[Operation, ...]:
+def _reconstruct_path(
+    came_from: dict[int, tuple[int, Operation]], state: int
+) -> tuple[Operation, ...]:
     path = []
     while state in came_from:
         state, operation = came_from[state]
