@@ -67,7 +67,8 @@ def protect_data(view: RaftView, tasks: Sequence[Task]) -> RaftView:
         tasks, {address: data.directories for address, data in view.data.items()}
     )
     for task in tasks:
-        report, data = reports.get(task.address), view.data.get(task.address)
+        report = reports.get(task.address)
+        data = view.data.get(task.address)
         if not (report and data):
             continue
         if complaint := misplaced.get(task.address):

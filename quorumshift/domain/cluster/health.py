@@ -80,9 +80,9 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     if len(claimed_leaders) > 1:
         addresses = comma_list(node.address for node in claimed_leaders)
         why_leaderless = (
-            f"{len(claimed_leaders)} nodes claim to be the leader in term {term} ({addresses}). This can happen "
-            "briefly during an election. If it persists, check which of them belongs to a "
-            "different cluster."
+            f"{len(claimed_leaders)} nodes claim to be the leader in term {term} ({addresses}). "
+            "This can happen briefly during an election. If it persists, check which of them "
+            "belongs to a different cluster."
         )
         return ClusterHealth(term, None, why_leaderless, (), {})
     if not claimed_leaders:
@@ -380,6 +380,7 @@ def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> Healt
     """Collect the evidence for a verdict from one observation."""
     voters = observation.voters
     leader = None if observation.declared else health.leader
+    lags = [lag_of(node, leader) for node in health.healthy] if leader else []
     return HealthEvidence(
         term=health.term,
         leader=health.leader.address if health.leader else None,
@@ -391,9 +392,7 @@ def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> Healt
         healthy=tuple(sorted(node.address for node in health.healthy)),
         unhealthy=tuple(sorted(health.complaints)),
         tolerance=health.tolerance(len(voters)) if leader else None,
-        lag=max((lag_of(node, leader) for node in health.healthy), default=None)
-        if leader
-        else None,
+        lag=max(lags, default=None),
         membership=observation.membership,
         at=observation.at,
     )
@@ -420,8 +419,9 @@ def _judge(
     decision, reasons = _assess_voters(observation, health, policy)
     problems = membership_problems(observation, policy, contract)
     if not problems:
-        must_wait = decision is Decision.PROCEED and observation.incomplete
-        return (Decision.WAIT, observation.incomplete) if must_wait else (decision, reasons)
+        if decision is Decision.PROCEED and observation.incomplete:
+            return Decision.WAIT, observation.incomplete
+        return decision, reasons
     if decision is Decision.ABORT and observation.membership is MemberListSource.CONFIRMED:
         return decision, (*reasons, *problems)  # certain, despite the other problems
     waiting_helps = not never_confirmable(observation, health, policy)
@@ -456,11 +456,10 @@ def _assess_voters(
         return Decision.PROCEED, (summary, _INFERRED_LIST_WARNING) if inferred else (summary,)
     if tolerance < policy.tolerance and (health.complaints or not reasons):
         membership_change = _explain_membership_change(observation, health.leader, policy)
-        shortage = (
-            membership_change
-            if membership_change and tolerance < 0
-            else _describe_voter_shortage(voters, health, tolerance, policy)
-        )
+        if membership_change and tolerance < 0:
+            shortage = membership_change
+        else:
+            shortage = _describe_voter_shortage(voters, health, tolerance, policy)
         if not reasons and _may_recover(voters, policy):
             return Decision.WAIT, (shortage,)
         reasons.append(shortage)
@@ -502,7 +501,8 @@ def _explain_membership_change(
     voters = observation.voters
 
     def other_complaint(node: Node) -> str:
-        report = node.report and replace(node.report, voters=None, learns=False)
+        """Return the complaint about a node, ignoring its view of the membership."""
+        report = replace(node.report, voters=None, learns=False) if node.report else None
         return complaint(replace(node, report=report), leader, voters, policy)
 
     working_ids = {node.raft_id for node in observation.nodes if not other_complaint(node)}
@@ -512,8 +512,9 @@ def _explain_membership_change(
         return ""
     complaints = (f" {node.address} {why}." for node in voters if (why := other_complaint(node)))
     return (
-        f"{len(working_ids & listed_ids)} of {len(voters)} voters are in sync with the leader, but the "
-        f"member lists differ, which is normal briefly during a membership change.{''.join(complaints)}"
+        f"{len(working_ids & listed_ids)} of {len(voters)} voters are in sync with the leader, but "
+        "the member lists differ, which is normal briefly during a membership "
+        f"change.{''.join(complaints)}"
     )
 
 
@@ -529,7 +530,10 @@ def _describe_voter_shortage(
         else "the quorum is lost"
     )
     if not health.complaints:
-        return f"All {total} voters are healthy, but {consequence} {required}. Add voters, then try again."
+        return (
+            f"All {total} voters are healthy, but {consequence} {required}. Add voters, then try "
+            "again."
+        )
     unreachable = [node.address for node in voters if node.report is None]
     if len(unreachable) == len(health.complaints):
         pronoun = "it" if len(unreachable) == 1 else "them"
@@ -540,7 +544,10 @@ def _describe_voter_shortage(
     complaints = "; ".join(f"{address} {text}" for address, text in health.complaints.items())
     unhealthy = len(health.complaints)
     verb = "is" if unhealthy == 1 else "are"
-    return f"{unhealthy} of {total} voters {verb} unhealthy ({complaints}), so {consequence} {required}."
+    return (
+        f"{unhealthy} of {total} voters {verb} unhealthy ({complaints}), so {consequence} "
+        f"{required}."
+    )
 
 
 def _describe_healthy_cluster(

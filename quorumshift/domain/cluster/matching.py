@@ -72,7 +72,8 @@ def combine(
     member_at = {address: members[raft_id] for raft_id, address in address_by_id.items()}
     task_addresses = task_at.keys() | set(stopping)
     labelled_replicas = {address for address, member in member_at.items() if member.replica}
-    external = sorted((member_at.keys() & view.reports.keys() | labelled_replicas) - task_addresses)
+    responsive_members = member_at.keys() & view.reports.keys()
+    external = sorted((responsive_members | labelled_replicas) - task_addresses)
     replicas = [address for address in external if member_at[address].role is RaftRole.LEARNER]
     for address in replicas:
         del member_at[address]
@@ -120,9 +121,9 @@ def _check_learner_slots(replicas: Sequence[str], learner_limit: int | None) -> 
         ("is a learner", "it") if len(replicas) == 1 else ("are learners", "them")
     )
     return [
-        f"{and_list(replicas)} {verb_phrase} outside this service, and the server's learner limit is "
-        f"{learner_limit}, so no new task can join to replace a failed voter. Remove {pronoun} from the "
-        'member list, or see "Which clusters fit" in docs/reference/guarantees.md.'
+        f"{and_list(replicas)} {verb_phrase} outside this service, and the server's learner limit "
+        f"is {learner_limit}, so no new task can join to replace a failed voter. Remove {pronoun} "
+        'from the member list, or see "Which clusters fit" in docs/reference/guarantees.md.'
     ]
 
 
@@ -202,8 +203,8 @@ def _check_reported_member_ids(view: RaftView) -> list[str]:
         )
         if len(addresses) > 1:
             problems.append(
-                f"{and_list(addresses)} report the same member ID, {member.raft_id}. Check which node "
-                "is the real member, and stop the others."
+                f"{and_list(addresses)} report the same member ID, {member.raft_id}. Check which "
+                "node is the real member, and stop the others."
             )
         elif addresses and addresses[0] != member.address:
             problems.append(

@@ -66,12 +66,10 @@ def is_named(task: str | None, text: str) -> bool:
 
 def replace_addresses_with_names(text: str, names: Mapping[str, str]) -> str:
     """Replace the addresses in ``text`` with node names, except in a URL or before a port."""
-    if not (
-        addresses := sorted(
-            (address for address in names if address and address in text), key=len, reverse=True
-        )
-    ):
+    addresses = [address for address in names if address and address in text]
+    if not addresses:
         return text
+    addresses.sort(key=len, reverse=True)  # so that the longest match wins
     pattern = rf"(?<![\w./:-])(?:{'|'.join(map(re.escape, addresses))})(?![\w-]|[.:]\w)"
     text = re.sub(pattern, lambda match: names[match[0]], text)
     return re.sub(r"(\S+) \(\1\)", r"\1", text)  # "zk-1 (zk-1)" becomes "zk-1"

@@ -111,7 +111,7 @@ class MemberStatus:
     needed: str = ""
     """Why the server reports that this node must not stop now, worded to follow its address."""
     undrained: str = ""
-    """Why the node must not stop until it has been drained, worded to follow its address."""
+    """Like ``needed``, for a reason that draining the node would remove."""
     loses_data: bool = False
     """Whether stopping it could delete the only copy of some data, even if it has a volume."""
     data_places: tuple[int, ...] = ()

@@ -217,6 +217,6 @@ def kept_by_alarm(cluster: ClusterObservation, node: Node) -> str:
         sorted(address_by_id.get(raft_id, f"member {raft_id}") for raft_id in damaged_ids)
     )
     return (
-        f"A server alarm reports corrupt data on {damaged_nodes}, so {node.address} will not be removed. "
-        "Replace the corrupt member, then clear the alarm."
+        f"A server alarm reports corrupt data on {damaged_nodes}, so {node.address} will not be "
+        "removed. Replace the corrupt member, then clear the alarm."
     )

@@ -43,7 +43,10 @@ class StorageChange(NamedTuple):
         if new.directories != old.directories:
             new_directories = new.directories
             if not (old_directories and new_directories):
-                return f"the next revision {'sets' if new_directories else 'unsets'} the data directory"
+                return (
+                    f"the next revision {'sets' if new_directories else 'unsets'} the data "
+                    "directory"
+                )
         elif not (new.directories or _is_same_image(old.repository, new.repository)):
             return f"{new.repository} may have another default data directory than {old.repository}"
         elif not is_on_volume(old_directories, old.mounts):  # any of the volumes may have the data
@@ -54,7 +57,10 @@ class StorageChange(NamedTuple):
                 continue
             if directory in new_directories:
                 return f"the next revision changes the volume for {directory}"
-            return f"the next revision changes the data directory {directory} to {','.join(new_directories)}"
+            return (
+                f"the next revision changes the data directory {directory} to "
+                f"{','.join(new_directories)}"
+            )
         return ""
 
 

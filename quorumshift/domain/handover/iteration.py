@@ -202,12 +202,13 @@ def _update_memory(
 def _plan_course(context: _Context, course: Course) -> Plan:
     """Plan for the course's goal. Instead of waiting for a learner whose task is gone, remove
     it."""
-    analysis, memory = context.facts, context.memory
-    goal, policy = course.goal(analysis, memory), course.relaxed(analysis.policy, memory)
+    analysis = context.facts
+    memory = context.memory
+    goal = course.goal(analysis, memory)
+    policy = course.relaxed(analysis.policy, memory)
     if context.state.allows_degraded and course.colour is Colour.BLUE:
-        goal = course.goal(
-            analysis, memory, find_unfit_tasks(analysis.observation, memory.passed_over)
-        )
+        unfit = find_unfit_tasks(analysis.observation, memory.passed_over)
+        goal = course.goal(analysis, memory, unfit)
         policy = relax_for_rollback(analysis, goal, policy)
     plan = plan_towards(analysis, goal, policy, _find_steps_to_avoid(context, course))
     is_waiting_on_path = plan.decision is PlanDecision.WAIT and plan.path
@@ -221,13 +222,14 @@ def _revise_route(context: _Context, route: _Route) -> _Route:
 
     A stuck reverse handover enters last-resort mode. A handover to green tries to roll back.
     """
-    course, plan, is_overdue = route.course, route.plan, _is_stuck_past_deadline(context, route)
+    course = route.course
+    plan = route.plan
+    is_overdue = _is_stuck_past_deadline(context, route)
     if plan.baking and _bake_is_over(context):
         course = replace(course, baked=True)
         plan = _plan_course(context, course)
-        return _Route(
-            course, plan, _find_stuck_since(context, plan, None)
-        )  # the deadline begins anew
+        # Ignore the last iteration, so that the settle deadline starts again.
+        return _Route(course, plan, _find_stuck_since(context, plan, None))
     if course.colour is Colour.BLUE:
         if not is_overdue or context.between_deployments or course.last_resort:
             return route
@@ -243,10 +245,10 @@ def _revise_route(context: _Context, route: _Route) -> _Route:
 def _fall_back(context: _Context, stuck: _Route) -> _Route:
     """Reverse a stuck handover to green. If the planner advises against blue, commit to green and
     look for another path."""
-    cluster, refusals = context.facts.observation, context.memory.refusals
-    if fallback_goal(context.facts, goal_for(cluster, Colour.GREEN)) != goal_for(
-        cluster, Colour.BLUE
-    ):
+    cluster = context.facts.observation
+    refusals = context.memory.refusals
+    fallback = fallback_goal(context.facts, goal_for(cluster, Colour.GREEN))
+    if fallback != goal_for(cluster, Colour.BLUE):
         course = replace(stuck.course, committed=True)
         return _Route(course, _plan_course(context, course), stuck.stuck_since)
     reason = refusals[-1].why if refusals else stuck.plan.sentence
@@ -375,8 +377,10 @@ def _add_voter_locks(context: _Context, route: _Route) -> _Route:
 def _adopt_plan_decision(context: _Context, route: _Route) -> _Ruling:
     """Adopt the plan's decision, but wait if a voter's health is in doubt or a blocked reverse
     handover may still succeed. Any refused steps are added to the reason."""
-    plan, course = route.plan, route.course
-    decision, reason = IterationDecision(plan.decision.value), plan.sentence
+    plan = route.plan
+    course = route.course
+    decision = IterationDecision(plan.decision.value)
+    reason = plan.sentence
     if suspects := _list_suspect_voters(context, plan):
         decision = IterationDecision.WAIT
         reason = (
@@ -437,7 +441,7 @@ def _wait_for_stop(context: _Context, ruling: _Ruling, plan: Plan) -> _Ruling:
     if not context.rolling_back or context.state.stopped or _is_lock_step(ruling, plan):
         return ruling
     reason = f"{ruling.reason} Waiting for the deployment to stop."
-    return replace(ruling, decision=IterationDecision.WAIT, reason=reason, pause=PAUSES[1])
+    return replace(ruling, decision=IterationDecision.WAIT, reason=reason, pause=max(PAUSES))
 
 
 def _enforce_timeout(context: _Context, ruling: _Ruling) -> _Ruling:
@@ -462,7 +466,8 @@ def _find_problem_since(context: _Context, plan: Plan) -> float | None:
         or not trouble_text(context.facts, plan)
     ):
         return None
-    return (context.last.problem_since if context.last else None) or context.at
+    since = context.last.problem_since if context.last else None
+    return since or context.at
 
 
 def _asked_before(context: _Context, route: _Route) -> int:

@@ -80,11 +80,9 @@ def protected_by_others(observation: ClusterObservation) -> str:
     addresses = [
         node.address for node in observation.nodes if has_external_protection(node, observation.at)
     ]
-    return (
-        f", and scale-in protection on {comma_list(addresses)} was set outside quorumshift"
-        if addresses
-        else ""
-    )
+    if not addresses:
+        return ""
+    return f", and scale-in protection on {comma_list(addresses)} was set outside quorumshift"
 
 
 def renewal_step(
@@ -129,12 +127,11 @@ def quorum_lock_step(
     if missing > 0:
         free_slots = observation.desired - len(locked(observation))
         unlocked = [node for node in lockable if node not in locked_voters]
-        if to_release := _locks_in_the_way(
-            observation, lockable, min(missing, len(unlocked)) - free_slots
-        ):
+        needed_slots = min(missing, len(unlocked)) - free_slots
+        if to_release := _locks_in_the_way(observation, lockable, needed_slots):
             reason = (
-                f"The lock on {comma_list(node.address for node in to_release)} is not protecting a healthy "
-                "voter."
+                f"The lock on {comma_list(node.address for node in to_release)} is not protecting "
+                "a healthy voter."
             )
             return lock_step(StepKind.RELEASE, to_release, reason)
         # The order matters only if we can't lock a whole quorum, because any locked quorum

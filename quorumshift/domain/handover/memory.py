@@ -223,7 +223,7 @@ def is_done(step: Step, analysis: ClusterAnalysis) -> bool | None:
         return node is None or role is RaftRole.VOTER
     if step.kind is StepKind.REMOVE:
         return node is None or role is RaftRole.NON_MEMBER or node.raft_id != step.raft_id
-    leader = analysis.health.leader
+    leader = analysis.health.leader  # the only remaining kind is a leadership transfer
     return None if leader is None else leader.address == step.address
 
 
@@ -277,7 +277,8 @@ def _list_unhealthy_members(
     ``include_missing_tasks`` adds voters without a task, unless AWS is known to be stopping them.
     """
     since = {(member.address, member.votes): member.since for member in previous.unhealthy}
-    cluster, members = analysis.observation, []
+    cluster = analysis.observation
+    members = []
     for node in cluster.nodes:
         is_voter = node.role is RaftRole.VOTER
         if is_voter:
@@ -337,14 +338,16 @@ def _answers(node: Node) -> bool:
 
 def _configuration(analysis: ClusterAnalysis) -> tuple[str, ...]:
     """List the voters, learners, leader and locks as strings, to compare between iterations."""
-    cluster, leader = analysis.observation, analysis.health.leader
+    cluster = analysis.observation
+    leader = analysis.health.leader
     entries = [
         f"{node.role.value} {node.address}"
         for node in cluster.nodes
         if node.role is not RaftRole.NON_MEMBER
     ]
     entries += [f"locked {address}" for address in analysis.locked]
-    entries += [f"leader {leader.address}"] if leader else []
+    if leader:
+        entries.append(f"leader {leader.address}")
     return tuple(sorted(entries))
 
 

@@ -41,7 +41,8 @@ Obstacle = tuple[str, str]
 
 def goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Obstacle | None:
     """Return what makes the goal impossible or unsafe on any path, or ``None``."""
-    observation, capabilities = analysis.observation, analysis.capabilities
+    observation = analysis.observation
+    capabilities = analysis.capabilities
     stopped = sorted(
         address
         for address in goal.voters
@@ -83,15 +84,15 @@ def goal_obstacle(analysis: ClusterAnalysis, goal: Goal, policy: Policy) -> Obst
 def _check_voter_count(voter_count: int, policy: Policy) -> Obstacle | None:
     if voter_count < policy.minimum_voters:
         return (
-            f"The cluster would have only {counted(voter_count, 'voter')}, but raft.minimum_voters is "
-            f"{policy.minimum_voters}.",
+            f"The cluster would have only {counted(voter_count, 'voter')}, but raft.minimum_voters "
+            f"is {policy.minimum_voters}.",
             "Run more tasks, or lower raft.minimum_voters.",
         )
     tolerance = voter_count - quorum(voter_count)
     if tolerance < policy.tolerance:
         return (
-            f"A cluster with {counted(voter_count, 'voter')} can tolerate {counted(tolerance, 'failure')}, "
-            f"but raft.tolerance is {policy.tolerance}.",
+            f"A cluster with {counted(voter_count, 'voter')} can tolerate "
+            f"{counted(tolerance, 'failure')}, but raft.tolerance is {policy.tolerance}.",
             "Run more tasks, or lower raft.tolerance.",
         )
     return None
@@ -245,7 +246,8 @@ def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
         remedy = "Remove that protection" if external_protection else "Increase the desired count"
         return (
             "The handover cannot keep both a quorum and every green voter locked. ECS limits "
-            f"protected tasks to the desired count ({planner_input.observation.desired}){external_protection}.",
+            "protected tasks to the desired count "
+            f"({planner_input.observation.desired}){external_protection}.",
             f"{remedy}, or set raft.allow_unlocked to continue without these locks.",
         )
     min_tolerance = min(present_row(planner_input).tolerance, planner_input.policy.tolerance)
@@ -258,7 +260,8 @@ def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
 
 def _explain_missing_capabilities(planner_input: PlannerInput) -> Obstacle:
     """Explain which missing server features block the handover, and how to work around them."""
-    capabilities, policy = planner_input.capabilities, planner_input.policy
+    capabilities = planner_input.capabilities
+    policy = planner_input.policy
     if not capabilities.removal:
         return (
             f"{capabilities.name} does not support member removal, which the handover requires.",
@@ -288,7 +291,8 @@ def _explain_missing_capabilities(planner_input: PlannerInput) -> Obstacle:
         f"a failure tolerance of {policy.tolerance} while keeping a quorum of voters locked"
     )
     return (
-        f"{why}. As a result, the handover cannot maintain {requirement}{voter_complaints(planner_input)}.",
+        f"{why}. As a result, the handover cannot maintain "
+        f"{requirement}{voter_complaints(planner_input)}.",
         f"{advice}.",
     )
 
@@ -310,7 +314,8 @@ def _is_blocked_by_limited_nodes(planner_input: PlannerInput) -> bool:
 
 def missing_tasks_text(planner_input: PlannerInput) -> str:
     """Explain why the goal has too few voters: tasks haven't started yet, or are unusable."""
-    available, desired = len(planner_input.goal.voters), planner_input.observation.desired_voters
+    available = len(planner_input.goal.voters)
+    desired = planner_input.observation.desired_voters
     colour = Colour.GREEN if is_forward(planner_input) else Colour.BLUE
     excluded = [
         node.address
@@ -327,8 +332,8 @@ def missing_tasks_text(planner_input: PlannerInput) -> str:
     task_phrase = "that task" if len(excluded) == 1 else "those tasks"
     return (
         f"Only {available} of {desired} {colour} tasks can become voters, because "
-        f"{and_list(sorted(excluded))} did not respond or catch up. Stop {task_phrase} so that ECS starts "
-        "replacements."
+        f"{and_list(sorted(excluded))} did not respond or catch up. Stop {task_phrase} so that ECS "
+        "starts replacements."
     )
 
 

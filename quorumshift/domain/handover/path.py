@@ -121,9 +121,10 @@ class PlannerInput:
 
     def problem(self, cover: LockCover) -> Problem:
         """Build the search's input, except for its start state."""
-        has_refusals = any(key[-2] for key, _ in self.groups)
+        groups = tuple(NodeGroup(*key, size=len(nodes)) for key, nodes in self.groups)
+        has_refusals = any(group.refused for group in groups)
         return Problem(
-            groups=tuple(NodeGroup(*key, size=len(nodes)) for key, nodes in self.groups),
+            groups=groups,
             budget=self._lock_budget,
             tolerance=self.policy.tolerance,
             minimum_voters=self.policy.minimum_voters,
@@ -155,16 +156,14 @@ class PlannerInput:
     def start(self) -> list[Counts]:
         """Count each group's voters, locked voters and locked non-voters, to start the search
         from."""
-        return [
-            Counts(
-                voters=len(voting := [node for node in nodes if node.role is RaftRole.VOTER]),
-                locked=self._count_locked(voting),
-                others=self._count_locked(
-                    node for node in nodes if node.role is not RaftRole.VOTER
-                ),
+        counts = []
+        for _, nodes in self.groups:
+            voters = [node for node in nodes if node.role is RaftRole.VOTER]
+            others = [node for node in nodes if node.role is not RaftRole.VOTER]
+            counts.append(
+                Counts(len(voters), self._count_locked(voters), self._count_locked(others))
             )
-            for _, nodes in self.groups
-        ]
+        return counts
 
     def quorum_lock_step(self) -> Step | None:
         """Return the next step that gets or keeps a quorum of voters locked, if there is one."""
@@ -356,7 +355,8 @@ class _PathWriter:
 
     def _elect(self, group: int) -> None:
         """Stop the leader, and remove it. Any of the others may win; the rows show one of them."""
-        stopped, self.leader = self.leader, self._pick_leader(group)
+        stopped = self.leader
+        self.leader = self._pick_leader(group)
         self._add_step_with_node_down(StepKind.END, stopped, _WHY_END)
         self.voters.discard(stopped)
         self._step(
@@ -373,20 +373,13 @@ class _PathWriter:
         """Admit ``first`` unless it's already a member. Fill any other learner slots with future
         voters, so that they can catch up in the meantime."""
         slots = self.planner_input.capabilities.learners_at_a_time - len(self.learners)
-        others = (
+        others = [
             address
             for address in self.planner_input.facts.nodes
             if address in self.planner_input.wanted
-        )
-        candidates = [
-            first,
-            *(
-                address
-                for address in others
-                if (StepKind.ADMIT, address) not in self.planner_input.refused
-            ),
+            and (StepKind.ADMIT, address) not in self.planner_input.refused
         ]
-        for address in candidates:
+        for address in (first, *others):
             if slots > 0 and address not in self.learners | self.voters:
                 self.learners.add(address)
                 self._step(
@@ -417,9 +410,10 @@ class _PathWriter:
         )
 
     def _list_matching_nodes(self, group: int, *, voting: bool, locked: bool) -> list[Node]:
+        _, nodes = self.planner_input.groups[group]
         return [
             node
-            for node in self.planner_input.groups[group][1]
+            for node in nodes
             if (node.address in self.voters) is voting and (node.address in self.locked) is locked
         ]
 
@@ -428,24 +422,15 @@ class _PathWriter:
         removal = next(
             (operation for operation in operations if operation.move is Move.REMOVE), None
         )
-        self._next_removal_zones = (
-            {
-                node.zone
-                for node in self._list_matching_nodes(
-                    removal.group, voting=True, locked=removal.locked
-                )
-            }
-            if removal
-            else set()
-        )
+        self._next_removal_zones = set()
+        if removal:
+            nodes = self._list_matching_nodes(removal.group, voting=True, locked=removal.locked)
+            self._next_removal_zones = {node.zone for node in nodes}
 
     def _pick_leader(self, group: int) -> str:
         """Return the address of one of the group's voters, preferably a locked one."""
-        voters = [
-            node.address
-            for node in self.planner_input.groups[group][1]
-            if node.address in self.voters
-        ]
+        _, nodes = self.planner_input.groups[group]
+        voters = [node.address for node in nodes if node.address in self.voters]
         return next((address for address in voters if address in self.locked), voters[0])
 
     def _why_remove(self, node: Node) -> str:

@@ -87,7 +87,8 @@ def plan_towards(
     ``policy`` may be more relaxed than the analysis's. The ``refused`` steps are avoided if there
     is another path, and retried otherwise.
     """
-    observation, needs_green = analysis.observation, analysis.needs_green
+    observation = analysis.observation
+    needs_green = analysis.needs_green
     if not goal.voters and observation.desired:
         other_clusters = foreign_nodes_text(observation.nodes)
         text = (
@@ -207,7 +208,7 @@ def _plan_first_step(planner_input: PlannerInput, path: Rows, cover: LockCover) 
             "Pausing as configured, because blue alone will no longer have a quorum after the next "
             "step."
         )
-    next_step = lock or (None if wait_reason else step)
+    next_step = lock if wait_reason else step
     return Plan(
         decision=PlanDecision.STEP if next_step else PlanDecision.WAIT,
         step=next_step,
@@ -237,8 +238,8 @@ def _plan_at_goal(planner_input: PlannerInput, path: Rows) -> Plan:
         return Plan(PlanDecision.STEP, release, release.reason, "", path, needs_green)
     locked_count = len(set(current_row.locked) & set(current_row.voters))
     reason = (
-        f"The voters are now {comma_list(current_row.voters)}. The leader is {current_row.leader}, and {locked_count} "
-        f"of {len(current_row.voters)} voters are locked."
+        f"The voters are now {comma_list(current_row.voters)}. The leader is {current_row.leader}, "
+        f"and {locked_count} of {len(current_row.voters)} voters are locked."
     )
     if current_row.learners:
         why = (
@@ -340,11 +341,9 @@ def urgent_step(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step |
     voter will stay, it brings in one of the ``successors``. Returns ``None`` if the quorum isn't in
     danger, or it's too late. The cluster must have a leader.
     """
-    voters, leader, capabilities = (
-        analysis.observation.voters,
-        analysis.leader,
-        analysis.capabilities,
-    )
+    voters = analysis.observation.voters
+    leader = analysis.leader
+    capabilities = analysis.capabilities
     staying = [node for node in voters if node.address in analysis.healthy]
     stopping = [node for node in voters if node.stopping and node.report is not None]
     answering = len(staying) + len(stopping)
@@ -361,7 +360,7 @@ def urgent_step(analysis: ClusterAnalysis, successors: Iterable[Node]) -> Step |
     removable = [node for node in (*gone, *stopping) if node is not leader]
     if not removable or not capabilities.removal or leader.address not in analysis.fully_capable:
         return None
-    answering_after = answering - (removable[0] in stopping)
+    answering_after = answering - 1 if removable[0] in stopping else answering
     if answering_after < quorum(len(voters) - 1):
         return None
     text = (

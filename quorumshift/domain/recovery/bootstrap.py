@@ -11,7 +11,7 @@ Only ``quorumshift recover``, or a cluster that may scale to zero, names nodes a
 that no function has seen may have taken writes, so the loss of the named nodes is never repaired
 without the operator.
 
-To *name* a node is to record it as one of the first voters. It's identified by its address and by an
+To *name* a node is to record it as one of the first voters. It's identified by its address and an
 ID that its process generated, so a new task that reuses the address is not a bootstrap node.
 
 Tasks cannot elect the first voters: each sees another part of Cloud Map, and after a total loss new
@@ -240,9 +240,8 @@ def _decide_before_naming(
     why = _why_cannot_bootstrap(cluster, tasks)
     if not why:
         return BootstrapStep(write=name_nodes(version, cluster, tasks))
-    if record is None or (
-        record.cluster == _SCALED_TO_ZERO and cluster.desired
-    ):  # the wait begins now
+    if record is None or (record.cluster == _SCALED_TO_ZERO and cluster.desired):
+        # Record when the wait began, so that an overdue bootstrap can be reported.
         return BootstrapStep(write=BootstrapRecord(version, BootstrapState.WAITING, cluster.at))
     return BootstrapStep(
         f"{_NOT_BOOTSTRAPPED} {why}",

@@ -123,10 +123,10 @@ def as_deployed(policy: Policy, state: ClusterState) -> Policy:
     ECS's maximum.
     """
     is_legacy = state.release and state.release.version == "0.2.0"
-    legacy_minutes = (
-        Policy().lock_minutes if is_legacy and policy.lock_minutes == MOST_MINUTES else None
-    )
-    return replace(policy, lock_minutes=state.lock_minutes or legacy_minutes or policy.lock_minutes)
+    fallback_minutes = policy.lock_minutes
+    if is_legacy and policy.lock_minutes == MOST_MINUTES:
+        fallback_minutes = Policy().lock_minutes
+    return replace(policy, lock_minutes=state.lock_minutes or fallback_minutes)
 
 
 def _check_membership(cluster: ClusterObservation) -> ProtectionGap | None:
@@ -157,8 +157,8 @@ def _build_missing_hooks_gap(deployment: str) -> ProtectionGap:
 def _build_unreadable_tag_gap(cluster: ClusterObservation) -> ProtectionGap:
     return ProtectionGap(
         "unreadable-tag",
-        f"Cannot parse tag {and_list(cluster.unreadable)}, so the lock or replacement that it tracks "
-        "is no longer managed",
+        f"Cannot parse tag {and_list(cluster.unreadable)}, so the lock or replacement that it "
+        "tracks is no longer managed",
         "deploy the stacks with the quorumshift version that wrote the tag. Alternatively, delete "
         "the tag and manually remove the task protection or extra task that it tracks",
     )
@@ -171,8 +171,8 @@ def _check_desired_count(cluster: ClusterObservation, policy: Policy) -> Protect
         return None
     return ProtectionGap(
         "too-few-tasks",
-        f"The desired count is {cluster.desired} but the cluster has {len(cluster.voters)} voters, so "
-        "their locks cannot be renewed and ECS will stop voters",
+        f"The desired count is {cluster.desired} but the cluster has {len(cluster.voters)} voters, "
+        "so their locks cannot be renewed and ECS will stop voters",
         f"set the service's desired count to at least {policy.minimum_voters}",
         first_expiry(cluster),
     )
@@ -180,7 +180,7 @@ def _check_desired_count(cluster: ClusterObservation, policy: Policy) -> Protect
 
 def _check_lock_renewal(cluster: ClusterObservation, policy: Policy) -> ProtectionGap | None:
     """Report locks with less than half their time left, which a working reconciler never allows."""
-    half_duration_from_now = cluster.at + policy.lock_minutes * 30
+    half_duration_from_now = cluster.at + policy.lock_minutes * 60 / 2
     locked_voters = (node for node in cluster.voters if has_our_lock(node, cluster.at))
     overdue = [
         node.address for node in locked_voters if (node.locked_until or 0) < half_duration_from_now
@@ -222,8 +222,8 @@ def _check_lock_slots(cluster: ClusterObservation, policy: Policy) -> Protection
         return None
     return ProtectionGap(
         "no-slots",
-        f"Cannot lock {and_list(unlocked_voters)}. ECS protects at most {cluster.desired} tasks, and another "
-        f"user or tool has protected {and_list(protected_non_voters)}",
+        f"Cannot lock {and_list(unlocked_voters)}. ECS protects at most {cluster.desired} tasks, "
+        f"and another user or tool has protected {and_list(protected_non_voters)}",
         "remove that protection (aws ecs update-task-protection)",
     )
 

@@ -151,11 +151,9 @@ class PeriodicObservation:
 def decide(observation: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, ...]:
     """Return the actions that the periodic reconciler should perform, in order. Never raises."""
     non_blue_members = members_to_remove(observation.cluster)
-    membership_known, under_way, is_unattended = (
-        observation.known,
-        observation.under_way,
-        observation.alone,
-    )
+    membership_known = observation.known
+    under_way = observation.under_way
+    is_unattended = observation.alone
     actions = []
     # In these cases, losing a task may cost a vote that the quorum needs.
     is_at_risk = under_way or non_blue_members or not membership_known
@@ -207,8 +205,8 @@ def gaps_of(observation: PeriodicObservation, policy: Policy) -> tuple[Protectio
     ):
         return gaps
     cause = (
-        f"The rollback of {observation.deployment} is stuck: {ATTEMPTS} reverse handovers failed to "
-        f"remove {and_list(non_blue_members)} from the cluster"
+        f"The rollback of {observation.deployment} is stuck: {ATTEMPTS} reverse handovers failed "
+        f"to remove {and_list(non_blue_members)} from the cluster"
     )
     fix = (
         "leave all voters running and run `quorumshift plan` to see what is blocking the "
@@ -277,11 +275,8 @@ def _choose_external_deployment_actions(
     if observation.foreign is None or observation.handover_running or not observation.known:
         return []
     if observation.foreign.progress in (DeploymentStatus.FAILED, DeploymentStatus.STOPPED):
-        return (
-            [PeriodicAction.REVERSE_HANDOVER]
-            if non_blue_members and observation.reverse_handovers < ATTEMPTS
-            else []
-        )
+        should_reverse = non_blue_members and observation.reverse_handovers < ATTEMPTS
+        return [PeriodicAction.REVERSE_HANDOVER] if should_reverse else []
     has_green_voter = any(node.colour is Colour.GREEN for node in observation.cluster.voters)
     should_stop = (
         observation.unguarded and not has_green_voter and not observation.foreign.unstoppable

@@ -149,12 +149,11 @@ def plan_recovery(
         return RecoveryPlan(
             RecoveryDecision.BY_HAND, _explain_all_voters_lost(), lost, all_lost=True
         )
-    if external_voters := [
-        node.address for node in lost.answering if not (node.task or node.stopping)
-    ]:
+    external_voters = [node.address for node in lost.answering if not (node.task or node.stopping)]
+    if external_voters:
         text = (
-            f"{external_voters[0]} is a running voter outside this ECS service, so quorumshift cannot "
-            f"restart it or make it rejoin. To recover manually, see {PAGE}."
+            f"{external_voters[0]} is a running voter outside this ECS service, so quorumshift "
+            f"cannot restart it or make it rejoin. To recover manually, see {PAGE}."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     if data is None:
@@ -173,6 +172,7 @@ def plan_recovery(
         and not _is_orphaned_learner(node, cluster)
     ]
     if possible_members:
+        # If none of these tasks is a listed member, they may just be starting.
         starting = not any(node.raft_id for node in possible_members)
         return RecoveryPlan(
             RecoveryDecision.WAIT,
@@ -182,8 +182,8 @@ def plan_recovery(
         )
     survivor = next((node for node in lost.answering if not node.stopping), lost.answering[0])
     text = (
-        f"The cluster cannot regain its quorum automatically. {survivor.address} has the longest log "
-        "among the surviving voters and can be restarted as a single-node cluster. The other "
+        f"The cluster cannot regain its quorum automatically. {survivor.address} has the longest "
+        "log among the surviving voters and can be restarted as a single-node cluster. The other "
         "tasks will then join one at a time."
     )
     return RecoveryPlan(
@@ -232,8 +232,9 @@ def plan_restore(
     chosen = candidates[0].address
     text = (
         f"No task has the cluster's data. The latest snapshot is {newest.location} "
-        f"({newest.size:,} bytes), saved at {newest.saved_at}. {_describe_snapshot_origin(newest)} {chosen} can "
-        "start a new cluster from this snapshot. The other tasks will then join one at a time."
+        f"({newest.size:,} bytes), saved at {newest.saved_at}. {_describe_snapshot_origin(newest)} "
+        f"{chosen} can start a new cluster from this snapshot. The other tasks will then join one "
+        "at a time."
     )
     costs = (f"All writes after {newest.saved_at} will be permanently lost.",)
     return replace(
@@ -291,9 +292,9 @@ def _describe_restart_losses(
     """Return a sentence for each loss of data that restarting ``survivor`` alone may cause."""
     lost_voters = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
     costs = [
-        f"Writes that reached only {lost_voters} will be permanently lost. {survivor.address} has everything "
-        f"up to {log_end(survivor)}. Usually only the last writes before the outage are missing, but "
-        "the exact number is unknown."
+        f"Writes that reached only {lost_voters} will be permanently lost. {survivor.address} has "
+        f"everything up to {log_end(survivor)}. Usually only the last writes before the outage are "
+        "missing, but the exact number is unknown."
     ]
     rejoining = [node for node in lost.answering if node is not survivor]
     longest = lost.answering[0]

@@ -25,7 +25,8 @@ def stamp(at: float) -> str:
 
 def series_of(snapshot: SavedSnapshot) -> str:
     """Return the snapshot's series, or an empty string if it isn't a daily snapshot."""
-    folder, _, rest = snapshot.location.split("/", 3)[-1].partition("/")
+    key = snapshot.location.split("/", 3)[-1]  # without s3://BUCKET/
+    folder, _, rest = key.partition("/")
     return rest.rpartition("/")[0] if folder == DAILY else ""
 
 

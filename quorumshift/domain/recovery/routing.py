@@ -119,7 +119,8 @@ def build_command(routing: Routing, destination: str) -> str:
     else:
         words = ["modify-listener", "--listener-arn", routing.arn, "--default-actions"]
     document = json.dumps(actions, separators=(",", ":"))
-    return shlex.join(["aws", "elbv2", *words, document, "--region", destination.split(":")[3]])
+    region = destination.split(":")[3]
+    return shlex.join(["aws", "elbv2", *words, document, "--region", region])
 
 
 def _build_forward_action(routing: Routing, destination: str) -> dict[str, Any]:

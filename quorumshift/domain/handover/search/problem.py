@@ -220,7 +220,8 @@ class Votes:
     def while_electing(self, stopped: Colour) -> Tally:
         """Return the tally after a healthy leader of this colour has stopped, until it is
         removed."""
-        blue, green = self.blue - (stopped is Colour.BLUE), self.green - (stopped is Colour.GREEN)
+        blue = self.blue - 1 if stopped is Colour.BLUE else self.blue
+        green = self.green - 1 if stopped is Colour.GREEN else self.green
         return Tally(self.quorum, self.healthy - 1, blue, green)
 
     def quorum_without(self, colour: Colour) -> bool:
@@ -355,13 +356,12 @@ class Layout:
 
     def _sums_of_lock(self, group: NodeGroup) -> int:
         """Return what one lock in this group adds to the table's last three fields."""
-        is_healthy_goal = group.goal and group.healthy
-        is_ours_outside_goal = not group.goal and not group.pinned
-        return (
-            (1 << self.total_at)
-            + (is_healthy_goal << self.held_at)
-            + (is_ours_outside_goal << self.stray_at)
-        )
+        sums = 1 << self.total_at
+        if group.goal and group.healthy:
+            sums += 1 << self.held_at
+        if not group.goal and not group.pinned:
+            sums += 1 << self.stray_at
+        return sums
 
     def _sums_of_vote(self, group: NodeGroup) -> int:
         """Return what locking one of this group's voters adds to the blue or green field."""
@@ -376,7 +376,8 @@ class Layout:
             state += group_counts.voters << self.voters_at[index]
             state += group_counts.locked * self.lock_voter[index]
             state += group_counts.others * self.lock_other[index]
-            state += index << self.leader_at if group.leads else 0
+            if group.leads:
+                state += index << self.leader_at
         return state
 
     def leader(self, state: int) -> int:

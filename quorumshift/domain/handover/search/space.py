@@ -48,7 +48,7 @@ Terms:
   (``voters_at``), locked voters (``locked_at``) and locked non-voters (``others_at``). The totals
   count locked healthy voters (``blue_at``, ``green_at``), all locks (``total_at``), our locks
   outside the goal (``stray_at``), and locks on the goal's healthy nodes (``held_at``).
-- Adding ``lock_voter[i]`` or ``lock_other[i]`` to a state locks a voter or non-voter of group ``i``.
+- Adding ``lock_voter[i]`` or ``lock_other[i]`` locks a voter or a non-voter of group ``i``.
 """
 
 from __future__ import annotations
@@ -215,7 +215,8 @@ class Space(Layout):
 
         If green voters must stay locked, only the rest of the lock budget can move.
         """
-        votes, cover = self.votes(state & self.voters_mask), self.problem.cover
+        votes = self.votes(state & self.voters_mask)
+        cover = self.problem.cover
         if not (self.problem.locks_green or self.problem.released_tasks_stop):
             return votes.floors[cover]
         green_locks = sum(state >> self.locked_at[index] & COUNTER for index in self._green_groups)
@@ -239,18 +240,15 @@ class Space(Layout):
     def _lock_edges(self, state: int, shortfall: int, cost: int) -> Iterator[Edge]:
         """Yield every allowed lock or release of one task. No release may increase
         ``shortfall``."""
-        has_free_slot = state >> self.total_at & TOTAL < self.problem.budget
+        has_free_slot = (state >> self.total_at & TOTAL) < self.problem.budget
         for index, group in enumerate(self.groups):
             voters = state >> self.voters_at[index] & COUNTER
             locked = state >> self.locked_at[index] & COUNTER
             locked_non_voters = state >> self.others_at[index] & COUNTER
             if group.healthy and has_free_slot:
                 if locked < voters:
-                    yield (
-                        Operation(Move.LOCK, index, voting=True),
-                        state + self.lock_voter[index],
-                        cost,
-                    )
+                    after = state + self.lock_voter[index]
+                    yield Operation(Move.LOCK, index, voting=True), after, cost
                 if group.goal and voters + locked_non_voters < group.size:
                     yield Operation(Move.LOCK, index), state + self.lock_other[index], cost
             if group.pinned:
@@ -262,9 +260,8 @@ class Space(Layout):
             if locked:
                 after = state - self.lock_voter[index]
                 if self.uncovered(after) <= shortfall and self._may_release(index, after):
-                    release_cost = _compute_release_cost(
-                        group, self.votes(state & self.voters_mask)
-                    )
+                    votes = self.votes(state & self.voters_mask)
+                    release_cost = _compute_release_cost(group, votes)
                     yield Operation(Move.RELEASE, index, voting=True), after, cost + release_cost
 
     def _may_release(self, index: int, after: int) -> bool:
@@ -273,7 +270,8 @@ class Space(Layout):
         If unlocking makes the task stop, the voters that are sure to stay must still meet the
         policy.
         """
-        problem, group = self.problem, self.groups[index]
+        problem = self.problem
+        group = self.groups[index]
         voter_bits = after & self.voters_mask
         is_last_to_leave = voter_bits == self.goal_voters + (1 << self.voters_at[index])
         if is_last_to_leave and index == self.leader(after) and not problem.transfer:
@@ -282,15 +280,13 @@ class Space(Layout):
             return False
         if _needs_no_lock(group) or not group.healthy or not problem.released_tasks_stop:
             return True
-        staying = sum(
-            after >> (self.voters_at if _needs_no_lock(other) else self.locked_at)[other_index]
-            & COUNTER
-            for other_index, other in enumerate(self.groups)
-            if other.healthy
-        )
-        return staying >= max(
-            problem.minimum_voters, self.votes(voter_bits).quorum + problem.tolerance
-        )
+        staying = 0
+        for other_index, other in enumerate(self.groups):
+            if other.healthy:
+                offsets = self.voters_at if _needs_no_lock(other) else self.locked_at
+                staying += after >> offsets[other_index] & COUNTER
+        required = self.votes(voter_bits).quorum + problem.tolerance
+        return staying >= max(problem.minimum_voters, required)
 
     def _votes_only_locked(self, group: NodeGroup) -> bool:
         return self.problem.locks_green and group.colour is Colour.GREEN
@@ -361,14 +357,14 @@ class Space(Layout):
         group. This applies if it's the last voter to leave, and leadership can't be transferred."""
         if self.problem.transfer or not self.problem.removal:
             return
-        voter_bits, leader_index = plain & self.voters_mask, self.leader(plain)
-        leader, votes = self.groups[leader_index], self.votes(voter_bits)
+        voter_bits = plain & self.voters_mask
+        leader_index = self.leader(plain)
+        leader = self.groups[leader_index]
+        votes = self.votes(voter_bits)
         is_last_to_leave = voter_bits == self.goal_voters + (1 << self.voters_at[leader_index])
-        entry_cost = (
-            self._enter(self.goal_voters, votes, min_tolerance)
-            if is_last_to_leave and leader.healthy
-            else None
-        )
+        if not (is_last_to_leave and leader.healthy):
+            return
+        entry_cost = self._enter(self.goal_voters, votes, min_tolerance)
         if entry_cost is None:
             return
         cost = entry_cost + self._price_of_change(leader, votes) + _compute_transfer_cost(votes)
@@ -394,23 +390,14 @@ class Space(Layout):
             if group.goal and voter_count < group.size and may_promote:
                 entry_cost = self._enter(voter_bits + one_voter, votes, min_tolerance)
                 if entry_cost is not None:
-                    via_learner = group.learner or self.problem.learners
-                    yield (
-                        Move.PROMOTE if via_learner else Move.JOIN,
-                        index,
-                        plain + one_voter,
-                        cost + entry_cost,
-                    )
+                    move = Move.PROMOTE if group.learner or self.problem.learners else Move.JOIN
+                    yield move, index, plain + one_voter, cost + entry_cost
             if voter_count and StepKind.TRANSFER not in refused and self._may_lead(group, leader):
-                yield (
-                    Move.TRANSFER,
-                    index,
-                    plain + ((index - leader_index) << self.leader_at),
-                    _compute_transfer_cost(votes),
-                )
-            may_remove = StepKind.REMOVE not in refused and self._may_remove(
-                index, leader_index, votes
-            )
+                with_new_leader = plain + ((index - leader_index) << self.leader_at)
+                yield Move.TRANSFER, index, with_new_leader, _compute_transfer_cost(votes)
+            if StepKind.REMOVE in refused:
+                continue
+            may_remove = self._may_remove(index, leader_index, votes)
             if not group.goal and voter_count and may_remove:
                 entry_cost = self._enter(voter_bits - one_voter, votes, min_tolerance)
                 if entry_cost is not None:
@@ -427,8 +414,8 @@ class Space(Layout):
         return not refuses_joins and (not self.problem.learners or learners < self.problem.learners)
 
     def _may_lead(self, group: NodeGroup, leader: NodeGroup) -> bool:
-        """Whether leadership can move to ``group``, and would enter the goal or leave a limited
-        node."""
+        """Whether ``group`` can take over the leadership, and there is a reason to: the group is
+        in the goal and the leader isn't, or the leader can't remove members."""
         is_useful = (group.goal and not leader.goal) or not leader.fully_capable
         return is_useful and group.fully_capable and group.healthy and self.problem.transfer
 
@@ -560,7 +547,7 @@ def _find_cheapest_path(
         closed.add(state)
         for operation, after, edge_cost in space.edges(state, min_tolerance):
             total = cost + edge_cost
-            if after in closed or total >= costs.get(after, total + 1):
+            if after in closed or (after in costs and total >= costs[after]):
                 continue
             rest = space.remaining(after, min_tolerance)
             if rest is None:
