@@ -6,7 +6,8 @@ never changes, and a new one must be added to the state machines too.
 
 
 class QuorumshiftError(Exception):
-    """The base class. A message says where, what was seen and what to do next, and no secret."""
+    """The base class. A message says what went wrong, where, and what to do next. It never contains
+    a secret."""
 
 
 class InvalidRequest(QuorumshiftError):
@@ -82,7 +83,7 @@ class CannotRollBack(QuorumshiftError):
 
 
 class DeploymentHeld(QuorumshiftError):
-    """A rolling deployment gets no further node, and is not ours to roll back."""
+    """A rolling deployment has been halted, and the guard may not roll it back."""
 
 
 class RollbackFailed(QuorumshiftError):

@@ -2,7 +2,7 @@
 
 Another release may have written it, and Step Functions may have truncated it. So ``read`` never
 raises: an unknown key is ignored, and a missing or malformed one gets its default. A state that
-cannot work without a section reads that section with ``section``, which does raise.
+cannot work without a section (a top-level key) uses ``read_section``, which does raise.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ class FailedPolls:
 
 @dataclass(frozen=True, slots=True)
 class Build:
-    """The build of the requested commit. ``waited``: seconds. ``log``: a link."""
+    """The build of the requested commit, with the seconds ``waited`` and a link to its ``log``."""
 
     id: str = ""
     waited: int = 0
@@ -95,15 +95,17 @@ class RevisionChange:
     new: str = field(default="", metadata=stored_as("to"))
     image: str = ""
     serves: str = ""
+    """The digest that was running before the deployment, if the old revision uses a tag."""
     moved: Any = None
+    """Set if the serving revision is redeployed, but its tag now points to another image."""
     keeps_image: bool = False
     """The image is the serving one. Only checked if pre-deploy steps run or are skipped."""
     unfit: str = ""
-    """Why ECS cannot make a rolling deployment that has begun one node at a time."""
+    """Why ECS can't replace one node at a time in a rolling deployment that has already begun."""
     other_revisions: Mapping[str, str] = field(default_factory=dict, metadata=stored_as("beside"))
-    """In a rollback, or with ``everyNode``: each other service → ARN of its revision."""
+    """The revision ARN for each other service, in a rollback or with ``everyNode``."""
     setups: Mapping[str, str] = field(default_factory=dict)
-    """In a rollback: each service that must change → the fingerprint of its own settings."""
+    """In a rollback, the fingerprint of the service settings for each service that must change."""
     copies: tuple[str, ...] = ()
     """The revisions that the guard has registered in place of the team's."""
 
@@ -153,7 +155,7 @@ class Preempted:
 
 @dataclass(frozen=True, slots=True)
 class Verification:
-    """The health verdict of ``VerifyRaft``. A deployment that has begun goes on after any."""
+    """The health verdict of ``VerifyRaft``. It doesn't stop a deployment that has already begun."""
 
     reasons: tuple[str, ...] = ()
     decision: str = "proceed"
@@ -166,8 +168,8 @@ class Verification:
 
 @dataclass(frozen=True, slots=True)
 class SavedSnapshot:
-    """Where ``SaveSnapshot`` stored the cluster's data. ``error``: why it could not, ``at`` that
-    time, for a rolling deployment that waits for it."""
+    """Where ``SaveSnapshot`` stored the cluster's data. If a rolling deployment is still waiting
+    for the snapshot, ``error`` and ``at`` record why and when the attempt failed."""
 
     location: str = ""
     error: str = ""
@@ -176,11 +178,13 @@ class SavedSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class DeploymentRef:
-    """Identifies the deployment. Only a rolling one has the other fields.
+    """Identifies the deployment. Only a rolling deployment sets the fields other than ``id``.
 
-    ``services``: those that it updates. ``restores``: it brings back the revisions from before an
-    unfinished deployment. ``held_if_bad``: we may not roll it back. ``bake_seconds``: for how long
-    its first node must prove itself. ``converts``: a node's volume cannot go back after its start.
+    ``services``: the services being updated.
+    ``restores``: it brings back the revisions from before an unfinished deployment.
+    ``held_if_bad``: on failure, it's held instead of being rolled back.
+    ``bake_seconds``: how long the first new node must stay healthy.
+    ``converts``: starting the new version changes a node's volume irreversibly.
     """
 
     id: str = ""
@@ -191,6 +195,7 @@ class DeploymentRef:
     converts: bool = False
     paused_by: str = ""
     adopts_leftovers: bool = False
+    """False for a guard up to 0.5.0, under which a deployment tool could supersede itself."""
     ignored_alarms: tuple[str, ...] = ()
 
 
@@ -222,10 +227,14 @@ class Assessment:
 
 @dataclass(frozen=True, slots=True)
 class PollFindings:
-    """What a poll or the final verification saw. ``failures``: the green tasks that stopped.
-    ``serving``: which revision serves, as a sentence. ``touched``: a deployment was started.
-    ``held``: it is left unfinished, with all locks. ``left_out``: the services that it has not
-    reached."""
+    """What a poll or the final verification found.
+
+    ``failures``: the green tasks that stopped.
+    ``serving``: a sentence about which revision is serving.
+    ``touched``: a deployment was started.
+    ``held``: the deployment is left unfinished, with all its locks.
+    ``left_out``: the services that the deployment hasn't reached.
+    """
 
     checks: tuple[HookResult, ...] | None = None
     failures: tuple[Any, ...] = ()
@@ -239,20 +248,24 @@ class PollFindings:
 
 @dataclass(frozen=True)
 class _State:
+    """An execution's raw JSON ``data``, and the error that a ``Catch`` recorded, if any."""
+
     data: Mapping[str, Any] = field(default_factory=dict)
     failure: CaughtError | None = None
 
     @classmethod
     def read(cls, data: Mapping[str, Any]) -> Self:
-        """Read the input of a state. Never raises."""
+        """Parse a state's input, using defaults for missing or malformed keys. Never raises."""
         return replace(from_partial_json(cls, data), data=data)
 
     def section(self, kind: type[T], key: str) -> T:
-        """Read one section completely. Raises ``ValueError`` if it is missing or malformed."""
+        """Parse the value at ``key`` strictly. Raises ``ValueError`` if it's missing or
+        malformed."""
         return from_json(kind, self.data.get(key))
 
     def optional(self, kind: type[T], key: str) -> T | None:
-        """Like :meth:`section`, but ``None`` if no state has written the section yet."""
+        """Like :meth:`read_section`, but return ``None`` if no state has written the section
+        yet."""
         return self.section(kind, key) if self.data.get(key) else None
 
 
@@ -302,7 +315,8 @@ class DeployState(_State):
 
     @property
     def restores(self) -> bool:
-        """Whether it undoes an unfinished deployment. A serial revert shows that only later."""
+        """Whether this deployment undoes an unfinished one. If the services are reverted one at a
+        time, that isn't known at the start, so the outcome is checked too."""
         return self.deployment.restores or self.outcome.restores
 
     @property
@@ -312,11 +326,11 @@ class DeployState(_State):
 
     @property
     def irreversible(self) -> bool:
-        """Whether the deployment cannot be rolled back after the handover. Deploying the live
-        revision again with the same image does not change the stored data, so it can."""
+        """Whether the deployment can't be rolled back after the handover. Redeploying the serving
+        revision with the same image doesn't change the stored data, so that's always reversible."""
         request, revision = self.known_request, self.revision
-        changes = revision.old != revision.new or revision.moved is not None
-        return request is not None and request.irreversible and changes
+        changes_version = revision.old != revision.new or revision.moved is not None
+        return request is not None and request.irreversible and changes_version
 
     @property
     def allows_degraded(self) -> bool:
@@ -375,7 +389,11 @@ class DeployState(_State):
 
     @property
     def may_have_run_pre_deploy(self) -> bool:
-        """Whether a pre-deploy step may have changed something, even without a deployment."""
+        """Whether a pre-deploy step may have changed something, even without a deployment.
+
+        If no result was recorded, steps may still have run once the execution got past verification
+        and the snapshot, unless its error shows that it was refused before they started.
+        """
         if not self.awaits_pre_deploy:
             return bool(self.pre_deploy_results)
         if self.pre_deploy_results is not None:  # the execution has reached RunCommandStep
@@ -392,10 +410,11 @@ class DeployState(_State):
 
     @property
     def error(self) -> CaughtError | None:
-        """The error that ended the deployment: of a state, or of the last of too many polls."""
-        loops = (self.missed_of_rollback, self.missed)
+        """The error that ended the deployment: a state's failure, or else the last poll's error if
+        too many polls have failed."""
+        counters = (self.missed_of_rollback, self.missed)
         return self.failure or next(
-            (one.last for one in loops if one.count >= MAX_FAILED_POLLS), None
+            (counter.last for counter in counters if counter.count >= MAX_FAILED_POLLS), None
         )
 
 

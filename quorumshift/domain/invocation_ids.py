@@ -26,11 +26,12 @@ def invocation_ids(event: object) -> dict[str, str]:
         name: arn_suffix(value)
         for name, paths in _PATHS.items()
         for path in reversed(paths)  # so that the first match wins
-        if (value := _text_at(event, path))
+        if (value := _get_string_at(event, path))
     }
 
 
-def _text_at(value: object, path: str) -> str:
+def _get_string_at(value: object, path: str) -> str:
+    """Return the string at a dotted path in nested dictionaries, or an empty string."""
     for key in path.split("."):
         value = value.get(key) if isinstance(value, dict) else None
     return value if isinstance(value, str) else ""

@@ -1,4 +1,4 @@
-"""What a reconciler reads of an execution."""
+"""The summary of a state machine's latest execution, as a reconciler needs it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class LastExecution:
-    """The newest execution of a state machine. All is empty if there is none. Times are epoch
+    """A state machine's newest execution, or the defaults if it has none. Times are epoch
     seconds."""
 
     arn: str = ""
@@ -18,10 +18,10 @@ class LastExecution:
 
     @property
     def running(self) -> bool:
-        """Whether it has not ended."""
+        """Whether Step Functions reports the execution as running."""
         return self.status == "RUNNING"
 
     @property
     def succeeded(self) -> bool:
-        """Whether it has ended well."""
+        """Whether the execution has ended successfully."""
         return self.status == "SUCCEEDED"

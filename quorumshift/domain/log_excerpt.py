@@ -14,10 +14,10 @@ def keep_last_lines(lines: Sequence[str], max_characters: int) -> str:
     """Join as many of the last lines as fit. Each line is cut to a quarter of ``max_characters``,
     so that one long line can't displace all the others."""
     width = max_characters // 4
-    kept: list[str] = []
+    tail: list[str] = []
     for line in reversed(lines):
         shortened = line if len(line) <= width else line[: width - 1] + "…"
-        if len("\n".join([shortened, *kept])) > max_characters:
+        if len("\n".join([shortened, *tail])) > max_characters:
             break
-        kept.insert(0, shortened)
-    return "\n".join(kept)
+        tail.insert(0, shortened)
+    return "\n".join(tail)

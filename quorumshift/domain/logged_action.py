@@ -10,14 +10,14 @@ class LoggedAction:
     """Something that the guard has done, or that an operator has overruled.
 
     ``at``: when, in epoch seconds.
-    ``action``: what, such as ``lock``, ``remove``, ``message`` or ``pause``.
+    ``action``: the type of action, such as ``lock``, ``remove``, ``message`` or ``pause``.
     ``node``: the node, service or deployment that it is about, or empty.
     ``why``: its reason.
     ``by``: who asked: an operator or a request's initiator, or else ``event``, ``schedule`` or
     ``guard``.
     ``result``: ``ok``, or ``failed``.
-    ``detail``: the error, or what it has made or met, such as a revision or an address.
-    ``execution``: the name of the execution that has done it, or empty.
+    ``detail``: the error, or what the action involved, such as a revision or an address.
+    ``execution``: the name of the execution that performed the action, or empty.
     """
 
     at: float

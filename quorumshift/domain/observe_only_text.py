@@ -1,4 +1,4 @@
-"""What is said wherever a guard only observes (``deployment.observe_only``)."""
+"""Messages about a guard in observe-only mode (``deployment.observe_only``)."""
 
 NOT_GUARDED = "NOT PROTECTED: the guard is in observe-only mode."
 HOW_TO_GUARD = (

@@ -20,8 +20,8 @@ class GuardRow:
     ``nodes``: how many there should be.
     ``phase``: ``idle``, ``deploying``, ``rolling back``, ``held``, ``paused`` or ``unlocked``;
     ``observing``: nothing is guarded; empty: unknown.
-    ``trouble``: why something is not known.
-    ``reported``: the event of each trouble that it has reported, and not yet as over.
+    ``trouble``: why some of this information could not be read.
+    ``reported``: the event of each alert that the guard has sent and not yet resolved.
     """
 
     guard: str
@@ -43,7 +43,7 @@ class Unguarded:
     ``cluster``: the ECS cluster.
     ``services``: one with all nodes, or one for each.
     ``server``: the server kind or the preset that their containers suggest.
-    ``nodes``: how many tasks they want.
+    ``nodes``: their total desired count.
     """
 
     cluster: str

@@ -1,7 +1,7 @@
-"""This release, and what the stacks of each release understand.
+"""This release's version, and the features that each release's stacks support.
 
-A stack reports itself in the answer of its function ``Observe``, which every command that changes
-a service may call anyway. So a policy that was written for an earlier release needs no new action.
+A stack reports its release in the response of its ``Observe`` function. Every command that changes
+a service may already call that function, so an older IAM policy needs no new permission.
 """
 
 from __future__ import annotations
@@ -22,7 +22,6 @@ class StackRelease:
     """The release that a service's functions come from."""
 
     version: str
-    """Its number."""
     request_keys: tuple[str, ...]
     """The keys that a request may have."""
     cannot: tuple[str, ...] = ()
@@ -30,18 +29,19 @@ class StackRelease:
 
     @property
     def predates_table(self) -> bool:
-        """Whether a guard of this release keeps its state in the log."""
+        """Whether a guard of this release stores its state in the log, and not in DynamoDB."""
         return self.version.startswith(("0.1.", "0.2.", "0.3."))
 
-    def lacks(self, what: str) -> str:
-        """Return the message for a command that needs ``what`` of these stacks."""
+    def lacks(self, feature: str) -> str:
+        """Return the error message for a feature that these stacks are too old to support."""
         return (
-            f"the stacks run quorumshift {self.version}, which does not support {what} (this CLI "
+            f"the stacks run quorumshift {self.version}, which does not support {feature} (this CLI "
             f"is {VERSION}); {UPGRADE}"
         )
 
     def refusal(self, request: Mapping[str, Any]) -> str:
-        """Return why these stacks cannot take the request; empty: they can."""
+        """Return an error message if these stacks don't support all the request's keys, or else an
+        empty string."""
         unknown = ", ".join(key for key in request if key not in self.request_keys)
         return unknown and f"{self.lacks(f'{unknown} in a request')}, or omit that option"
 
@@ -65,6 +65,7 @@ ALWAYS_KNOWN = frozenset(_FORMAT_1.request_keys)
 """The keys of a request that the stacks of every release take."""
 
 
-def unnumbered(answer: Mapping[str, Any]) -> StackRelease:
-    """Return the release of an ``Observe`` that does not name it, from the keys of its answer."""
-    return _FORMAT_2 if "overtaken" in answer else _FORMAT_1
+def unnumbered(response: Mapping[str, Any]) -> StackRelease:
+    """Infer the release from an ``Observe`` response that's too old to include a version. Of the
+    two such releases, only format 2 returns the ``overtaken`` key."""
+    return _FORMAT_2 if "overtaken" in response else _FORMAT_1

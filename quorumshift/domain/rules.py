@@ -1,6 +1,7 @@
-"""Names why a node is due, why it must wait, and which phase a deployment is in.
+"""Names the reasons for replacing a node, the rules that delay that, and a deployment's phases.
 
-The values are stored and printed, and docs/reference/guard.md explains each by the same name.
+A node that needs replacing is *due*. The values are stored and printed, and docs/reference/guard.md
+explains each under the same name.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from enum import StrEnum
 
 
 class ReplacementReason(StrEnum):
-    """Why a node should give up its place."""
+    """Why a node should be replaced."""
 
     UNHEALTHY = "unhealthy"
     """It is not healthy, and another task can take its place."""
@@ -61,8 +62,11 @@ class Rule(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Gate:
-    """A rule that holds back all nodes. ``why``: a sentence for the operator. ``leader``: the
-    address of a voter that should lead meanwhile. ``exempt``: the tasks that it does not hold."""
+    """A rule that delays the replacement of every node except the ``exempt`` tasks.
+
+    ``why``: an explanation for the operator.
+    ``leader``: the address of a voter that should lead in the meantime.
+    """
 
     rule: Rule
     why: str
@@ -72,14 +76,14 @@ class Gate:
 
 @dataclass(frozen=True, slots=True)
 class DueNode:
-    """A node that is due."""
+    """A node that needs to be replaced."""
 
     address: str
     """Its address."""
     due: ReplacementReason
-    """Why it should give up its place."""
+    """Why the node should be replaced."""
     rule: Rule | None
-    """The rule that holds it; ``None``: it is being replaced."""
+    """The rule that delays the replacement, or ``None`` if it's in progress."""
 
 
 class Phase(StrEnum):

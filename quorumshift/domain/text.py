@@ -1,13 +1,13 @@
-"""Text for the operator: names in a sentence, and outside text made safe for each kind of output.
+"""Formats text for the operator, and escapes untrusted text for each kind of output.
 
-A refused request, an alarm's reason or a node's answer may hold characters that control a terminal
-(ECMA-48: the C0 and C1 controls, of which ESC begins most sequences, and DEL), that reorder a line
-for the eye (Unicode Annex 9: the explicit directional formatting characters and marks; Trojan
-Source, CVE-2021-42574), that end a line, or half of a surrogate pair, which cannot be encoded. They
-are shown as escapes, so that a reader sees that something was there, and what.
+A rejected request, an alarm's reason or a node's response may contain:
 
-There is one function for each kind of output. It is called where text leaves, not where it comes
-in, so what is stored stays as it was.
+- terminal controls (ECMA-48: C0, including ESC, C1 and DEL);
+- characters that visually reorder a line (Unicode Annex 9; Trojan Source, CVE-2021-42574);
+- line separators, or half of a surrogate pair, which can't be encoded.
+
+These are shown as escape sequences, so that the reader can see what was there. Text is escaped on
+output, so stored text stays unchanged.
 """
 
 from __future__ import annotations
@@ -25,21 +25,21 @@ _UNSAFE = re.compile(
 )
 _BREAKS = re.compile(r"(?<!\s)\s*[\n\r\x0b\x0c\x85\u2028\u2029]\s*")
 _COMMAND = re.compile(r"^(\s*)::")
-_MEANT_BY_MARKDOWN = re.compile(r"[\\`*\[\]|]")
+_MARKDOWN_SPECIAL = re.compile(r"[\\`*\[\]|]")
 
 
 def escape_control_characters(text: str) -> str:
     """Escape text for a terminal or a message. Newlines and tabs stay."""
-    return _UNSAFE.sub(_escape, text.replace("\r\n", "\n"))
+    return _UNSAFE.sub(_escape_character, text.replace("\r\n", "\n"))
 
 
 def coloured(text: str, colours: Mapping[str, str]) -> str:
-    """Escape text for a terminal, and then colour it, so that only our own codes arrive.
-    ``colours``: a pattern → the parameters of ECMA-48's SGR for what it matches."""
-    shown = escape_control_characters(text)
+    """Escape text and then colour it, so that only our own control codes reach the terminal.
+    ``colours`` maps regular expressions to ECMA-48 SGR parameters, such as ``31`` for red."""
+    escaped = escape_control_characters(text)
     for pattern, colour in colours.items():
-        shown = re.sub(pattern, f"\x1b[{colour}m\\g<0>\x1b[0m", shown, flags=re.MULTILINE)
-    return shown
+        escaped = re.sub(pattern, f"\x1b[{colour}m\\g<0>\x1b[0m", escaped, flags=re.MULTILINE)
+    return escaped
 
 
 def one_line(text: object) -> str:
@@ -48,40 +48,48 @@ def one_line(text: object) -> str:
 
 
 def as_json(document: Any, indent: int | None = 2) -> str:
-    """JSON that can be read back without loss. ``json`` escapes C0 controls by itself. The other
-    characters can only be inside strings, so they may be escaped there."""
-    return _UNSAFE.sub(_json_escape, json.dumps(document, indent=indent, ensure_ascii=False))
+    """Serialize to JSON that's safe to print and parses back to the same value.
+
+    ``json`` already escapes C0 controls. The other unsafe characters can occur only inside strings,
+    where escaping them loses nothing.
+    """
+    return _UNSAFE.sub(
+        _escape_json_character, json.dumps(document, indent=indent, ensure_ascii=False)
+    )
 
 
 def job_line(text: object) -> str:
-    """One line in a job's log that GitHub's runner does not take for a command. A command begins
-    with ``::`` after any space (actions/runner, ``ActionCommand.TryParseV2``), or contains the
-    older ``##[``."""
+    """Escape text as one log line that the GitHub Actions runner won't treat as a command.
+
+    A command begins with ``::`` after optional whitespace (actions/runner,
+    ``ActionCommand.TryParseV2``), or contains the older ``##[``.
+    """
     return _COMMAND.sub(r"\1: :", one_line(text).replace("##[", "# #["))
 
 
-def job_data(text: str, more: str = "") -> str:
-    """Data of a workflow command (GitHub Actions documentation, "Workflow commands"). ``more``:
-    further characters that have a meaning where the data stands."""
-    shown = escape_control_characters(text)
-    for special in ("%", "\r", "\n", *more):
-        shown = shown.replace(special, f"%{ord(special):02X}")
-    return shown
+def job_data(text: str, extra_characters: str = "") -> str:
+    """Percent-encode text for a workflow command (GitHub Actions documentation, "Workflow
+    commands"). ``extra_characters`` are any other delimiters to encode."""
+    escaped = escape_control_characters(text)
+    for special in ("%", "\r", "\n", *extra_characters):
+        escaped = escaped.replace(special, f"%{ord(special):02X}")
+    return escaped
 
 
 def markdown(text: object) -> str:
-    """Escape text for GitHub: it stays in its table cell, and is no HTML, link or mention."""
-    shown = _MEANT_BY_MARKDOWN.sub(r"\\\g<0>", one_line(text))
-    return shown.replace("&", "&amp;").replace("<", "&lt;").replace("@", "&#64;")
+    """Escape text so that GitHub keeps it in its table cell, and renders no HTML, link or
+    mention."""
+    escaped = _MARKDOWN_SPECIAL.sub(r"\\\g<0>", one_line(text))
+    return escaped.replace("&", "&amp;").replace("<", "&lt;").replace("@", "&#64;")
 
 
-def _escape(found: re.Match[str]) -> str:
-    number = ord(found[0])
-    return f"\\x{number:02x}" if number < 0x100 else f"\\u{number:04x}"
+def _escape_character(match: re.Match[str]) -> str:
+    code_point = ord(match[0])
+    return f"\\x{code_point:02x}" if code_point < 0x100 else f"\\u{code_point:04x}"
 
 
-def _json_escape(found: re.Match[str]) -> str:
-    return f"\\u{ord(found[0]):04x}"
+def _escape_json_character(match: re.Match[str]) -> str:
+    return f"\\u{ord(match[0]):04x}"
 
 
 def as_sentence(text: str) -> str:

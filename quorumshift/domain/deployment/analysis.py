@@ -1,13 +1,15 @@
 """Canary analysis: compares green's metrics with blue's, minute by minute.
 
-Metrics arrive minutes late, so they cannot be read at the moment of a traffic step. Each poll
-judges what has arrived by then. The votes move only after a pass with all users on green, and
-missing data never passes.
+Metrics arrive minutes late, so they can't be read at the moment of a traffic step. Each poll
+evaluates the data that has arrived by then. The votes move only after a pass with all traffic on
+green, and missing data never passes.
 
 A condition has Python's syntax, so Python's parser reads it. Nothing is ever executed.
 
-An alarm could not do this: it does not know which target group is green, and passes for ever on a
+An alarm couldn't do this job: it doesn't know which target group is green, and never fires for a
 misspelt metric.
+
+Timeouts are measured by ``waited``, the total seconds that the state machine has spent in waits.
 """
 
 from __future__ import annotations
@@ -28,9 +30,9 @@ PERCENT = "percent"
 """The variable that holds green's share of the traffic in a condition."""
 PLACEHOLDERS = ("{targetGroup}", "{loadBalancer}", "{revision}")
 """The placeholders that the value of a dimension may contain."""
-_OF_A_GROUP = ("TargetGroup={targetGroup}", "LoadBalancer={loadBalancer}")
+_TARGET_GROUP_DIMENSIONS = ("TargetGroup={targetGroup}", "LoadBalancer={loadBalancer}")
 _STATISTIC = re.compile(r"Average|Sum|Minimum|Maximum|SampleCount|(p|tm)\d{1,2}(\.\d+)?")
-_SIGNS: Mapping[type[ast.AST], Callable[[float, float], float]] = {
+_OPERATORS: Mapping[type[ast.AST], Callable[[float, float], float]] = {
     ast.Add: operator.add,
     ast.Sub: operator.sub,
     ast.Mult: operator.mul,
@@ -41,33 +43,33 @@ _SIGNS: Mapping[type[ast.AST], Callable[[float, float], float]] = {
     ast.GtE: operator.ge,
 }
 Values = Mapping[str, float]
-"""``green.time`` → its value in one minute. A metric without data is missing."""
+"""One minute's value of each metric that has data, by a name such as ``green.time``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Metric:
-    """One statistic of one metric of CloudWatch.
-
-    ``namespace``, ``name``, ``statistic``: as CloudWatch names them.
-    ``dimensions``: name → value.
-    """
+    """One statistic of a CloudWatch metric. Dimension values may contain ``PLACEHOLDERS``."""
 
     namespace: str
     name: str
     statistic: str
     dimensions: dict[str, str]
 
-    def of(self, colour: tuple[str, ...]) -> Metric:
-        """Return the metric of one colour, given as the values of ``PLACEHOLDERS``."""
-        filled = self.dimensions
-        for placeholder, value in zip(PLACEHOLDERS, colour, strict=True):
-            filled = {name: text.replace(placeholder, value) for name, text in filled.items()}
-        return replace(self, dimensions=filled)
+    def of(self, placeholder_values: tuple[str, ...]) -> Metric:
+        """Return blue's or green's metric, given that colour's values for ``PLACEHOLDERS``."""
+        dimensions = self.dimensions
+        for placeholder, value in zip(PLACEHOLDERS, placeholder_values, strict=True):
+            dimensions = {
+                name: text.replace(placeholder, value) for name, text in dimensions.items()
+            }
+        return replace(self, dimensions=dimensions)
 
 
 def parse_metric(text: str) -> Metric:
-    """Read ``NAMESPACE NAME STATISTIC [DIMENSION=VALUE …]``. Raises ``ValueError`` that says what
-    to write."""
+    """Parse ``NAMESPACE NAME STATISTIC [DIMENSION=VALUE …]``, or raise ``ValueError``.
+
+    A load balancer metric without dimensions gets those of the colour's target group.
+    """
     words = shlex.split(text)
     if len(words) < 3:
         raise ValueError(
@@ -76,10 +78,10 @@ def parse_metric(text: str) -> Metric:
         )
     namespace, name, statistic, *pairs = words
     if not _STATISTIC.fullmatch(statistic):
-        known = "Average, Sum, Minimum, Maximum, SampleCount, p99 or tm99"
-        raise ValueError(f"{statistic} is not a valid statistic; use one such as {known}")
+        examples = "Average, Sum, Minimum, Maximum, SampleCount, p99 or tm99"
+        raise ValueError(f"{statistic} is not a valid statistic; use one such as {examples}")
     dimensions = {}
-    for pair in pairs or (_OF_A_GROUP if namespace == BALANCER else ()):
+    for pair in pairs or (_TARGET_GROUP_DIMENSIONS if namespace == BALANCER else ()):
         dimension, _, value = pair.partition("=")
         if not dimension or not value:
             raise ValueError(f"{pair} is not a valid dimension; use NAME=VALUE")
@@ -90,8 +92,7 @@ def parse_metric(text: str) -> Metric:
 
 
 class Condition:
-    """A comparison such as ``green.time <= 1.5 * blue.time``. ``names``: the metrics in it, with
-    their colours, sorted."""
+    """A comparison such as ``green.time <= 1.5 * blue.time``. ``names`` lists its metrics."""
 
     def __init__(self, text: str) -> None:
         """Parse the condition. Raises ``ValueError`` with the expected syntax."""
@@ -101,14 +102,18 @@ class Condition:
             raise ValueError(error.msg) from None
         self.holds({})  # raises for unknown syntax
         nodes = ast.walk(self._tree)
-        self.names = sorted({ast.unparse(one) for one in nodes if isinstance(one, ast.Attribute)})
+        self.names = sorted(
+            {ast.unparse(node) for node in nodes if isinstance(node, ast.Attribute)}
+        )
         if not isinstance(self._tree, ast.Compare) or not any(map(is_green, self.names)):
             raise ValueError(
                 'expected a comparison that uses a green metric, such as "green.time <= 1.5 * '
                 'blue.time"'
             )
-        if filled := {name.split(".")[0] for name in self.names} - _needed(self._tree):
-            colour = min(filled)
+        if only_in_fill := {name.split(".")[0] for name in self.names} - _find_required_colours(
+            self._tree
+        ):
+            colour = min(only_in_fill)
             raise ValueError(
                 f"use at least one {colour} metric outside FILL, such as the request count. "
                 "Otherwise a minute with no data looks the same as a minute with no errors"
@@ -117,8 +122,8 @@ class Condition:
     def holds(self, values: Values) -> bool | None:
         """Evaluate the condition. Returns ``None`` if a value is missing, or on a division by
         zero."""
-        found = _value(self._tree, values)
-        return None if found is None else bool(found)
+        result = _evaluate_node(self._tree, values)
+        return None if result is None else bool(result)
 
 
 def is_green(name: str) -> bool:
@@ -126,18 +131,24 @@ def is_green(name: str) -> bool:
     return name.startswith("green.")
 
 
-def _needed(node: ast.AST) -> set[str]:
-    """Return the colours that have a metric outside ``FILL``."""
+def _find_required_colours(node: ast.AST) -> set[str]:
+    """Return the colours that have a metric outside ``FILL``, and so must have data."""
     match node:
         case ast.Attribute(value=ast.Name(id=colour)):
             return {colour}
         case ast.Call(func=ast.Name(id="FILL")):
             return set()
-    return {colour for part in ast.iter_child_nodes(node) for colour in _needed(part)}
+    return {
+        colour for child in ast.iter_child_nodes(node) for colour in _find_required_colours(child)
+    }
 
 
-def _value(node: ast.expr, values: Values) -> float | None:
-    """Evaluate a node without short-circuiting, so that one call validates every part."""
+def _evaluate_node(node: ast.expr, values: Values) -> float | None:
+    """Evaluate an expression. Returns ``None`` for missing data or a division by zero.
+
+    ``FILL(a, b)`` is ``a``, or ``b`` if ``a`` has no data. Nothing is short-circuited, so a single
+    call raises ``ValueError`` for unsupported syntax anywhere in the expression.
+    """
     match node:
         case ast.Constant(value=int() | float() as number):
             return number
@@ -145,19 +156,19 @@ def _value(node: ast.expr, values: Values) -> float | None:
             return values.get(name)
         case ast.Attribute(value=ast.Name(id="green" | "blue" as colour), attr=name):
             return values.get(f"{colour}.{name}")
-        case ast.BinOp(left, sign, right) | ast.Compare(left, [sign], [right]) if (
-            type(sign) in _SIGNS
+        case ast.BinOp(left, op, right) | ast.Compare(left, [op], [right]) if (
+            type(op) in _OPERATORS
         ):
-            one, other = _value(left, values), _value(right, values)
-            if one is None or other is None or (isinstance(sign, ast.Div) and other == 0):
+            first, second = _evaluate_node(left, values), _evaluate_node(right, values)
+            if first is None or second is None or (isinstance(op, ast.Div) and second == 0):
                 return None
-            return _SIGNS[type(sign)](one, other)
+            return _OPERATORS[type(op)](first, second)
         case ast.Call(ast.Name(id="FILL"), [_, _] as parts, []):
-            found, otherwise = (_value(part, values) for part in parts)
-            return otherwise if found is None else found
+            value, otherwise = (_evaluate_node(part, values) for part in parts)
+            return otherwise if value is None else value
         case ast.Call(ast.Name(id="IF"), [_, _, _] as parts, []):
-            asked, then, otherwise = (_value(part, values) for part in parts)
-            return None if asked is None else then if asked else otherwise
+            condition, then, otherwise = (_evaluate_node(part, values) for part in parts)
+            return None if condition is None else then if condition else otherwise
     raise ValueError(
         f"{ast.unparse(node)} is not supported; use green.NAME, blue.NAME, {PERCENT}, numbers, + - "
         "* / < <= > >=, FILL(a, b) and IF(a, b, c)"
@@ -168,18 +179,18 @@ METRICS = "Metrics"
 """The name under which the analysis is recorded among the hook results."""
 BASELINE_SECONDS = 900
 """How far back to search for the last minute in which blue had all traffic."""
-_ALL = 100.0
+_ALL_TRAFFIC = 100.0
 Series = Mapping[str, Mapping[float, float]]
-"""``green.time`` → when a minute began, in epoch seconds → its value."""
+"""Each metric's values, by the metric's name and then by the minute's start in epoch seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """One metric check of ``[[checks]]``.
+    """A metric check from ``[[checks]]``.
 
-    ``name``: shown to the operator.
-    ``holds``: a ``Condition``.
-    ``minutes``: how many consecutive minutes decide it.
+    ``name``: the name that the operator sees.
+    ``holds``: the text of the ``Condition``.
+    ``minutes``: how many consecutive minutes it takes to pass or fail the check.
     """
 
     name: str
@@ -218,12 +229,12 @@ class LastGood:
 class Analysis:
     """The state that the analysis carries from one poll to the next.
 
-    ``alone``: when blue was last observed with all traffic, in epoch seconds.
-    ``shares``: the traffic steps so far.
-    ``good``: the latest passing run of each check, by name.
-    ``colours``: ``blue`` and ``green`` → the dimension values of their metrics (``Metric.of``).
-    ``found``: the latest result.
-    ``waits``: what a pass at this step still needs, for the operator.
+    ``blue_only_at``: when blue was last observed with all traffic, in epoch seconds.
+    ``shares``: the traffic steps so far, oldest first.
+    ``passing_runs``: the latest passing run of each check, by name.
+    ``colours``: the values of ``PLACEHOLDERS`` for ``blue`` and for ``green``.
+    ``result``: the latest result.
+    ``waits``: tells the operator what a pass at this step is still waiting for.
     """
 
     alone: float
@@ -236,33 +247,48 @@ class Analysis:
     @property
     def is_over(self) -> bool:
         """Whether the analysis has failed, or has passed with all traffic on green."""
-        return self.found is not None and (not self.found.passed or given_at(self.found, _ALL))
+        return self.found is not None and (
+            not self.found.passed or given_at(self.found, _ALL_TRAFFIC)
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class _Minute:
+    """A minute's start time, its metric values, and whether they meet the condition (``good``)."""
+
     at: float
     values: Values
     good: bool
 
 
 def is_analysed(deployment: Deployment) -> bool:
-    """Whether the analysis applies. It does not to a deployment that quorumshift did not start,
-    which no execution polls, nor to a rollback, which nothing may block."""
+    """Whether canary analysis applies to the deployment.
+
+    A deployment with no known revision was started outside quorumshift, so no execution polls it. A
+    deployment that ignores alarms is a rollback, which nothing may block.
+    """
     return deployment.revision is not None and not deployment.ignores_alarms
 
 
 def has_passed(checks: Iterable[HookResult]) -> bool:
     """Whether the analysis has passed with all traffic on green."""
-    return any(one.name == METRICS and one.passed and given_at(one, _ALL) for one in checks)
+    return any(
+        check.name == METRICS and check.passed and given_at(check, _ALL_TRAFFIC) for check in checks
+    )
 
 
 def moved(analysis: Analysis, deployment: Deployment, at: float, waited: int) -> Analysis:
-    """Update the analysis with the observed traffic. ``at``, ``waited``: as in ``Share``."""
-    shifted = (
+    """Update the analysis with green's share of the traffic, observed ``at`` (epoch seconds).
+
+    A higher share starts a new step. Otherwise, the current step or blue-only period is extended.
+    """
+    is_fully_shifted = (
         deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
     )  # also if no weight is reported
-    percent, shares = _ALL if shifted else green_percent(deployment), analysis.shares
+    percent, shares = (
+        _ALL_TRAFFIC if is_fully_shifted else green_percent(deployment),
+        analysis.shares,
+    )
     if percent > max((share.percent for share in shares), default=0):
         return replace(analysis, shares=(*shares, Share(percent, at, at, waited)))
     if shares:
@@ -271,72 +297,88 @@ def moved(analysis: Analysis, deployment: Deployment, at: float, waited: int) ->
 
 
 def judge(
-    check: Comparison, series: Series, analysis: Analysis, waited: int, unread: str = ""
+    check: Comparison, series: Series, analysis: Analysis, waited: int, read_error: str = ""
 ) -> tuple[Answer, LastGood]:
-    """Evaluate one check at the current step; ``ok`` is ``None`` while it is too early.
+    """Evaluate a metric check, and return its result and latest passing run. Green must already
+    have traffic.
 
-    Green must have traffic. ``waited``: by the state machine, in seconds. ``unread``: why
-    CloudWatch returned nothing.
+    The check fails after ``check.minutes`` bad minutes in a row, and passes after as many good ones
+    within the current traffic step. Until then, ``ok`` is ``None``.
+
+    The check also fails on a timeout, which each new passing run restarts. While the handover is
+    waiting for a pass at 100%, the timeout counts from the start of that step instead.
+    ``read_error`` explains why CloudWatch returned nothing.
     """
     condition, step = Condition(check.holds), analysis.shares[-1]
-    minutes = _minutes(condition, series, analysis)
-    good = analysis.good.get(check.name, LastGood(0, waited))
-    yes = None
+    minutes = _evaluate_minutes(condition, series, analysis)
+    last_run = analysis.good.get(check.name, LastGood(0, waited))
+    passed_minute = None
     for end in range(check.minutes, len(minutes) + 1):
-        row = minutes[end - check.minutes : end]
-        if not any(one.good for one in row):
+        window = minutes[end - check.minutes : end]
+        if not any(minute.good for minute in window):
             return Answer(
                 False,
-                f"the condition was false for {check.minutes} min: {_told(check, row[-1])}",
-            ), good
-        if all(one.good for one in row):
-            good = LastGood(row[-1].at, waited) if row[-1].at > good.minute else good
-            yes = row[-1] if row[0].at >= step.at else None
-    silent = [name for name in condition.names if not series.get(name)]
+                f"the condition was false for {check.minutes} min: {_told(check, window[-1])}",
+            ), last_run
+        if all(minute.good for minute in window):
+            last_run = (
+                LastGood(window[-1].at, waited) if window[-1].at > last_run.minute else last_run
+            )
+            passed_minute = window[-1] if window[0].at >= step.at else None
+    without_data = [name for name in condition.names if not series.get(name)]
     missing = (
-        f"no data for {', '.join(silent)}" if silent else "no full minute has data for every metric"
+        f"no data for {', '.join(without_data)}"
+        if without_data
+        else "no full minute has data for every metric"
     )
-    why = unread or (f"last evaluated: {_told(check, minutes[-1])}" if minutes else missing)
-    hook_waits = step.percent == _ALL and yes is None
-    most = check.minutes + LATE_MINUTES
-    if waited - (step.waited if hook_waits else good.waited) >= most * 60:
-        return Answer(False, f"the condition was not met within {most} min ({why})"), good
-    return Answer(True, _told(check, yes)) if yes else Answer(None), good
+    detail = read_error or (f"last evaluated: {_told(check, minutes[-1])}" if minutes else missing)
+    blocks_handover = step.percent == _ALL_TRAFFIC and passed_minute is None
+    timeout_minutes = check.minutes + LATE_MINUTES
+    if waited - (step.waited if blocks_handover else last_run.waited) >= timeout_minutes * 60:
+        return Answer(
+            False, f"the condition was not met within {timeout_minutes} min ({detail})"
+        ), last_run
+    return Answer(True, _told(check, passed_minute)) if passed_minute else Answer(None), last_run
 
 
-def _minutes(condition: Condition, series: Series, analysis: Analysis) -> list[_Minute]:
-    """The minutes in which green had users and that can be judged, oldest first. The newest one is
-    left out, because CloudWatch shows it while its data still come in."""
+def _evaluate_minutes(condition: Condition, series: Series, analysis: Analysis) -> list[_Minute]:
+    """Evaluate the condition for each minute with green traffic and enough data, oldest first.
+
+    The newest minute is skipped, because CloudWatch shows it while its data is still arriving. Once
+    blue has no traffic, green is compared with blue's last full minute before the shift. A minute
+    that could belong to two traffic steps passes if it passes for either.
+    """
     green = {name: points for name, points in series.items() if is_green(name)}
     blue = {name: points for name, points in series.items() if not is_green(name)}
     # The traffic may have moved in the last of these minutes.
-    alone = [at for at in _times(blue) if at <= analysis.alone][:-1]
-    baseline = _row(blue, alone[-1]) if alone else {}
-    found = []
-    for at in _times(green)[:-1]:
-        tried = []
-        for percent in _percents(analysis.shares, at):
-            beside = baseline if percent == _ALL else _row(blue, at)
-            values = {**_row(green, at), **beside, PERCENT: percent}
+    blue_only_times = [at for at in _list_timestamps(blue) if at <= analysis.alone][:-1]
+    baseline = _get_values_at(blue, blue_only_times[-1]) if blue_only_times else {}
+    minutes = []
+    for at in _list_timestamps(green)[:-1]:
+        candidates = []
+        for percent in _list_possible_percents(analysis.shares, at):
+            blue_values = baseline if percent == _ALL_TRAFFIC else _get_values_at(blue, at)
+            values = {**_get_values_at(green, at), **blue_values, PERCENT: percent}
             if (good := condition.holds(values)) is not None:
-                tried.append(_Minute(at, values, good))
-        if tried:
-            found.append(max(tried, key=lambda one: one.good))
-    return found
+                candidates.append(_Minute(at, values, good))
+        if candidates:
+            minutes.append(max(candidates, key=lambda minute: minute.good))
+    return minutes
 
 
-def _percents(shares: tuple[Share, ...], at: float) -> list[float]:
-    """Return green's possible shares at this time: between two polls, either of two steps."""
+def _list_possible_percents(shares: tuple[Share, ...], at: float) -> list[float]:
+    """Return the percentages of traffic that green may have had at this time. There are two if the
+    time falls between the last poll of one step and the first poll of the next."""
     begun = [share for share in shares if share.at <= at]
     unsure = bool(begun) and at > begun[-1].until
     return [share.percent for share in (*begun[-1:], *shares[len(begun) :][:unsure])]
 
 
-def _times(series: Series) -> list[float]:
+def _list_timestamps(series: Series) -> list[float]:
     return sorted({at for points in series.values() for at in points})
 
 
-def _row(series: Series, at: float) -> dict[str, float]:
+def _get_values_at(series: Series, at: float) -> dict[str, float]:
     return {name: points[at] for name, points in series.items() if at in points}
 
 

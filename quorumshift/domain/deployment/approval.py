@@ -1,11 +1,11 @@
 """Manual approvals, and the point after which a deployment cannot be rolled back.
 
-A deployment waits for an approval inside a hook. The request and the operator's decision are stored
-in the deployment's evidence.
+A deployment waits for an approval inside a hook, at an approval point (a *pause*). The request and
+the operator's decision are stored as hook results in the evidence log.
 
-The engines' own pauses belong to the group or service, so they would also hold a rollback at night.
-A message has no link that approves: that would need a public endpoint, and a token that every
-reader has.
+The engines' own pauses aren't used: they apply to the whole deployment group or service, so they
+would also block an unattended rollback. Notifications have no approval link, which would need a
+public endpoint and a token that every recipient could use.
 """
 
 from __future__ import annotations
@@ -37,12 +37,12 @@ _TEST_URL = "testUrl"
 class ApprovalPoint:
     """A point at which a deployment can wait for an approval.
 
-    ``name``: as the operator types it.
+    ``name``: the name that the operator types.
     ``stage``: the stage whose hook waits.
-    ``asks``: the key of the evidence that holds the id of the hook invocation. Each pause has its
-    own key: passing the last hook by mistake would stop blue with all its votes.
-    ``answer``: the name of the operator's decision among the hook results.
-    ``then``: what follows an approval, in words.
+    ``request_key``: the evidence key for the waiting hook invocation's ID. Each point has its own
+    key, because passing the last hook by mistake would stop blue while it has all the votes.
+    ``decision_name``: the name of the hook result that records the operator's decision.
+    ``effect``: tells the operator what happens after the approval.
     """
 
     name: str
@@ -74,12 +74,12 @@ PAUSES = {pause.name: pause for pause in (TRAFFIC, HANDOVER)}
 class Approval:
     """The state of one approval.
 
-    ``pause``: where it is requested.
-    ``question``: the id of the waiting hook invocation, empty with ECS; ``None``: not requested
-    yet.
+    ``pause``: the point at which the deployment waits.
+    ``invocation_id``: identifies the waiting hook invocation. It's empty with ECS, and ``None`` if
+    the approval hasn't been requested yet.
     ``answer``: the operator's decision, if there is one.
-    ``until``: its deadline, in epoch seconds; ``None``: the hook's timeout.
-    ``test_url``: where the operator can try green; empty if unknown, or if green has the traffic.
+    ``until``: the deadline in epoch seconds, or ``None`` if only the hook's timeout applies.
+    ``test_url``: where the operator can try green. It's empty if unknown, or if green has traffic.
     """
 
     pause: ApprovalPoint
@@ -100,42 +100,43 @@ class Approval:
 
 
 def approval_of(checks: Iterable[HookResult], pause: ApprovalPoint | None = None) -> Approval:
-    """Read the evidence of one deployment. Without ``pause``: the latest one that has begun."""
-    known = {check.name: check for check in checks}
-    for each in [pause] if pause else reversed(PAUSES.values()):
-        for check in known.values():
-            if each.asks in check.evidence:
-                question, until = str(check.evidence[each.asks]), check.evidence.get(_UNTIL)
+    """Return the state of the approval at ``pause``, from a deployment's hook results. Without
+    ``pause``, use the latest point at which an approval has been requested."""
+    results = {check.name: check for check in checks}
+    for point in [pause] if pause else reversed(PAUSES.values()):
+        for check in results.values():
+            if point.asks in check.evidence:
+                invocation_id, until = str(check.evidence[point.asks]), check.evidence.get(_UNTIL)
                 url = str(check.evidence.get(_TEST_URL, ""))
-                return Approval(each, question, known.get(each.answer), until, url)
+                return Approval(point, invocation_id, results.get(point.answer), until, url)
     return Approval(pause or TRAFFIC)
 
 
-def asking(found: HookResult, question: str, test_url: str = "") -> HookResult:
+def asking(result: HookResult, invocation_id: str, test_url: str = "") -> HookResult:
     """Add the request for an approval to the result of the hook before the traffic shift."""
-    reason = f"{found.reason} Approval is required to continue: run `quorumshift approve`."
-    asked = {TRAFFIC.asks: question} | ({_TEST_URL: test_url} if test_url else {})
-    return replace(found, reason=reason, evidence={**found.evidence, **asked})
+    reason = f"{result.reason} Approval is required to continue: run `quorumshift approve`."
+    request = {TRAFFIC.asks: invocation_id} | ({_TEST_URL: test_url} if test_url else {})
+    return replace(result, reason=reason, evidence={**result.evidence, **request})
 
 
-def asking_for_handover(question: str, at: float) -> HookResult:
+def asking_for_handover(invocation_id: str, at: float) -> HookResult:
     """Build the record that the handover's approval was requested ``at`` (epoch seconds). It is not
     named after the hook, because the first result with that name counts as the handover's."""
     reason = "All traffic is on green. To start the handover, run `quorumshift approve`."
-    evidence = {HANDOVER.asks: question, _UNTIL: at + HANDOVER_MINUTES * 60}
+    evidence = {HANDOVER.asks: invocation_id, _UNTIL: at + HANDOVER_MINUTES * 60}
     return HookResult("BeforeHandover", True, reason, evidence)
 
 
 def answered(pause: ApprovalPoint, *, approved: bool, who: str, comment: str = "") -> HookResult:
     """Build the record of the operator's decision."""
-    said = f"{'approved' if approved else 'rejected'} by {who}"
+    decision = f"{'approved' if approved else 'rejected'} by {who}"
     return HookResult(
-        pause.answer, approved, f"{said}: {comment}" if comment else said, {"by": who}
+        pause.answer, approved, f"{decision}: {comment}" if comment else decision, {"by": who}
     )
 
 
 def may_be_final(deployment: Deployment) -> bool:
-    """Whether ``is_final`` can be true, so that it is worth observing the cluster."""
+    """Whether ``is_past_rollback`` can be true, so that it's worth observing the cluster."""
     return deployment.irreversible or deployment.unstoppable
 
 
@@ -162,11 +163,11 @@ def is_final(deployment: Deployment, cluster: ClusterObservation | None) -> bool
 
 
 def is_unsafe_to_stop(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
-    """Whether it is safer to let a running deployment finish than to stop it: it is final, or too
-    few blue tasks are left to take the votes back."""
+    """Whether it's safer to let a running deployment finish than to stop it, because it can't be
+    rolled back or too few blue tasks are left to take the votes back."""
     return (
         is_final(deployment, cluster)
-        or _blue_is_ending(deployment, cluster)
+        or _is_blue_shutting_down(deployment, cluster)
         or _degraded_blue_has_failed(deployment, cluster)
     )
 
@@ -185,10 +186,11 @@ def _degraded_blue_has_failed(deployment: Deployment, cluster: ClusterObservatio
     return green_votes and ready_blue < quorum(cluster.desired_voters)
 
 
-def _blue_is_ending(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+def _is_blue_shutting_down(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+    """Whether the handover is done, and too few blue tasks remain to form a quorum again."""
     if deployment.progress is not DeploymentStatus.RUNNING or cluster is None:
         return False
-    blue = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)
-    return deployment.stage(HANDOVER_STAGE) is StageStatus.DONE and blue < quorum(
+    blue_tasks = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)
+    return deployment.stage(HANDOVER_STAGE) is StageStatus.DONE and blue_tasks < quorum(
         cluster.desired_voters
     )

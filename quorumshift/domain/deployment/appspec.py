@@ -22,12 +22,7 @@ ON_DEMAND, SPOT = "FARGATE", "FARGATE_SPOT"
 
 @dataclass(frozen=True, slots=True)
 class TaskNetwork:
-    """The network of the new task set.
-
-    ``subnets``: their ids.
-    ``security_groups``: their ids.
-    ``public_ip``: whether each task gets a public address.
-    """
+    """The new task set's subnet and security group IDs, and whether its tasks get public IPs."""
 
     subnets: tuple[str, ...]
     security_groups: tuple[str, ...]
@@ -50,12 +45,11 @@ class Capacity:
 
 @dataclass(frozen=True, slots=True)
 class Blueprint:
-    """How the live task set runs. A new one must run the same way.
+    """The live task set's launch settings, which a new task set must copy.
 
-    ``container``: the one that gets the traffic.
-    ``port``: of that container.
-    ``platform_version``: of Fargate; ``None`` if the service leaves it to AWS.
-    ``network``: ``None`` if the service sets none.
+    ``container``, ``port``: where the load balancer sends traffic.
+    ``platform_version``: the Fargate version, or ``None`` if the service leaves it to AWS.
+    ``network``: the network configuration, if the service has one.
     ``capacity``: the capacity provider strategy.
     """
 
@@ -69,11 +63,9 @@ class Blueprint:
 def app_spec(
     task_definition: str, blueprint: Blueprint, hooks: Mapping[str, str]
 ) -> dict[str, Any]:
-    """The AppSpec for a revision (``task_definition``: its ARN). ``hooks``: stage → the function
-    that CodeDeploy calls there.
+    """Build the AppSpec for a task definition's ARN. ``hooks`` maps stages to Lambda functions.
 
-    It repeats the capacity provider strategy, because without it CodeDeploy would drop the one that
-    the service has.
+    The AppSpec repeats the service's capacity provider strategy, or CodeDeploy would drop it.
     """
     properties: dict[str, Any] = {
         "TaskDefinition": task_definition,
@@ -94,8 +86,8 @@ def app_spec(
         }
     if blueprint.capacity:
         properties["CapacityProviderStrategy"] = [
-            {"CapacityProvider": one.provider, "Base": one.base, "Weight": one.weight}
-            for one in blueprint.capacity
+            {"CapacityProvider": entry.provider, "Base": entry.base, "Weight": entry.weight}
+            for entry in blueprint.capacity
         ]
     service = {"Type": "AWS::ECS::Service", "Properties": properties}
     return {

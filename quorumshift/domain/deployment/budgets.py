@@ -42,7 +42,7 @@ earlier."""
 MISSED_EVENTS = 2 * MAX_FAILED_POLLS * EVENTS_PER_FAILED_POLL
 """The events of the failed polls of the deployment and of its rollback."""
 EARLY_EVENTS = 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL
-"""The events of their early polls."""
+"""The events of the early polls of the deployment and of its rollback."""
 
 
 EVENTS_PER_ITERATION = 19
@@ -51,8 +51,8 @@ UNPAUSED_ITERATIONS = 400
 """How many iterations may follow each other without a pause. No handover that makes progress needs
 more."""
 SLOW_SECONDS = 5
-"""The shortest pause after that. It slows down a handover that acts without progress, so that its
-own deadline ends it, with a reason, and not the length of its history."""
+"""The minimum pause after ``MAX_UNPAUSED_ITERATIONS``. A handover that makes no progress then
+reaches its own deadline, and reports a reason, before it fills the execution history."""
 LONGEST_EXECUTION_SECONDS = 9 * 86_400.0
 """The longest time that a deployment and its rollback take, in seconds."""
 PREEMPTION_TIMEOUT_SECONDS = 3600
@@ -60,29 +60,32 @@ PREEMPTION_TIMEOUT_SECONDS = 3600
 
 
 def woken_after(seconds: float) -> dict[str, int]:
-    """The result of a wait that an event has ended."""
+    """Build the output of a state machine's wait that an event ended early, after ``seconds``."""
     return {"seconds": max(0, round(seconds))}
 
 
 def least_pause(iterations: int) -> int:
-    """The shortest pause of a handover after so many iterations, in seconds."""
+    """Return the minimum pause before a handover's next iteration, to throttle a runaway loop."""
     return 0 if iterations <= UNPAUSED_ITERATIONS else SLOW_SECONDS
 
 
-def pace(asked: int, loops: Sequence[tuple[int, int]]) -> int:
-    """Seconds between two polls: as ``asked``, or more if the history would become too long.
+def pace(requested_seconds: int, loops: Sequence[tuple[int, int]]) -> int:
+    """Return the requested poll interval, lengthened if needed to stay within the history limit.
 
-    ``loops``: for each loop, how many seconds it may wait, and how many events a poll adds. The
-    last poll of a loop is the first one after its deadline.
+    ``loops`` has a pair for each polling loop: its timeout in seconds, and the events that one poll
+    adds. Each loop also makes one final poll after its deadline.
     """
-    last = sum(events for _, events in loops)
-    room = MOST_EVENTS - OTHER_EVENTS - MISSED_EVENTS - EARLY_EVENTS - last
-    return max(asked, math.ceil(sum(seconds * events for seconds, events in loops) / room))
+    final_poll_events = sum(events for _, events in loops)
+    available_events = MOST_EVENTS - OTHER_EVENTS - MISSED_EVENTS - EARLY_EVENTS - final_poll_events
+    return max(
+        requested_seconds,
+        math.ceil(sum(seconds * events for seconds, events in loops) / available_events),
+    )
 
 
 def list_pre_deploy_loops(command_timeouts: Sequence[int]) -> list[tuple[int, int]]:
-    """Return the loops that pre-deploy steps add, for :func:`pace`: the wait for an earlier
-    execution's steps, and the start and the polls of each command step."""
+    """Return the loops that pre-deploy steps add, for :func:`choose_poll_seconds`: the wait for an
+    earlier execution's steps, and the start and the polls of each command step."""
     loops = [(LONGEST_STEPS_SECONDS + sum(command_timeouts), EVENTS_PER_RETRIED_POLL)]
     for seconds in command_timeouts:
         loops.append((0, EVENTS_PER_COMMAND_STEP))
@@ -91,12 +94,11 @@ def list_pre_deploy_loops(command_timeouts: Sequence[int]) -> list[tuple[int, in
 
 
 def no_failed_polls() -> dict[str, dict[str, int]]:
-    """Return the initial counters of failed polls, for the deployment and for its rollback.
+    """Return the initial failed-poll counters for the deployment and for its rollback. In each,
+    ``looks`` is the number of failed polls and ``most`` is the limit.
 
-    The state machine counts a poll whose function did not run or crashed, because no function can.
-    It then continues: a transient error is no reason to stop a deployment. A failed poll also
-    counts as one wait, so that the deadline still holds.
+    The state machine does the counting, because a function that crashed or never ran can't. It then
+    continues, since a transient error is no reason to stop a deployment. A failed poll also counts
+    as one wait, so that the deadline still applies.
     """
-    return {
-        count: {"looks": 0, "most": MAX_FAILED_POLLS} for count in ("missed", "missedOfRollback")
-    }
+    return {key: {"looks": 0, "most": MAX_FAILED_POLLS} for key in ("missed", "missedOfRollback")}

@@ -1,7 +1,7 @@
-"""A team's own checks by path or function: what they receive, and what their responses mean.
+"""Builds the input and interprets the responses of custom HTTP and Lambda ``[[checks]]``.
 
-They run before any user reaches green, and again after each traffic step. A missing response never
-passes.
+The checks run before any user reaches green, and again after each traffic step. A missing response
+never passes.
 """
 
 from __future__ import annotations
@@ -29,8 +29,7 @@ BETWEEN_STEPS = "AllowTraffic"
 """The stage in which CodeDeploy shifts the traffic and invokes no hook. The poll runs the checks
 then, and records their result under this name."""
 LONGEST_REASON = 300
-"""The length at which a check's reason is truncated."""
-_SAID = "ownChecks"
+_RESULTS_KEY = "ownChecks"
 """The key of the evidence that holds the result of each check."""
 
 
@@ -64,65 +63,73 @@ def event(service: str, family: str, test_url: str, deployment: Deployment) -> d
 def read_answer(text: str) -> Answer:
     """Parse a function's response: ``{"ok": true, "reason": "…"}``."""
     try:
-        said = json.loads(text)
+        response = json.loads(text)
     except ValueError:
         return Answer(None, shortened(f"the response is not valid JSON: {text}"))
-    ok = said.get("ok") if isinstance(said, dict) else None
+    ok = response.get("ok") if isinstance(response, dict) else None
     if not isinstance(ok, bool):
         return Answer(None, shortened(f'the response has no boolean "ok" field: {text}'))
-    return Answer(ok, shortened(str(said.get("reason") or "")))
+    return Answer(ok, shortened(str(response.get("reason") or "")))
 
 
-def read_status(status: int, wanted: int, seen: str) -> Answer:
-    """Judge green's HTTP response. ``status``: 0 if there was none. ``wanted``: 0 accepts 200 to
-    299. ``seen``: the response in words."""
+def read_status(status: int, expected_status: int, description: str) -> Answer:
+    """Turn green's HTTP status into a check result, with ``description`` as its reason.
+
+    A ``status`` of 0 means that there was no response. An ``expected_status`` of 0 accepts any 2xx.
+    """
     if not status:
-        return Answer(None, shortened(seen))
-    ok = status == wanted if wanted else 200 <= status < 300
-    return Answer(ok, shortened(seen))
+        return Answer(None, shortened(description))
+    ok = status == expected_status if expected_status else 200 <= status < 300
+    return Answer(ok, shortened(description))
 
 
-def counted(answer: Answer, seconds: int, *, late: bool) -> Answer:
-    """Turn the last response into a pass or a failure once the check's ``seconds`` are over.
-    ``late``: the response came after that."""
+def counted(answer: Answer, timeout_seconds: int, *, late: bool) -> Answer:
+    """Turn a check's last response into a definite pass, or a failure with a reason. ``late`` means
+    that the response arrived after the timeout."""
     if answer.ok is None:
-        why = f"no valid response within {seconds} s ({answer.reason})"
-        return Answer(False, why)
+        reason = f"no valid response within {timeout_seconds} s ({answer.reason})"
+        return Answer(False, reason)
     if answer.ok and late:
-        return Answer(False, f"the check returned ok only after its {seconds} s timeout")
+        return Answer(False, f"the check returned ok only after its {timeout_seconds} s timeout")
     return answer if answer.ok or answer.reason else Answer(False, "no reason was returned")
 
 
-def judged(so_far: HookResult, said: Mapping[str, Answer], green: float) -> HookResult:
-    """Add the results of the team's checks to ``so_far``, a passed hook result. ``said``: name →
-    result. ``green``: its share of the traffic, in percent."""
-    place = f" with {green:g}% of traffic on green" if green else ""
-    rows = [{"name": name, "ok": one.ok, "reason": one.reason} for name, one in said.items()]
-    evidence = {**so_far.evidence, _SAID: rows, **at_step(green)}
-    for name, one in said.items():
-        if not one.ok:
-            reason = f'your check "{name}" failed{place}: {one.reason}'
-            return replace(so_far, passed=False, reason=reason, evidence=evidence)
-    reason = f"{so_far.reason} Your checks passed{place}: {', '.join(said)}."
-    return replace(so_far, reason=reason.strip(), evidence=evidence)
+def judged(hook_result: HookResult, answers: Mapping[str, Answer], green: float) -> HookResult:
+    """Add the custom checks' ``answers`` (by name) to a passed hook result, and fail the result if
+    any check failed. ``green`` is green's percentage of the traffic."""
+    at_share = f" with {green:g}% of traffic on green" if green else ""
+    rows = [
+        {"name": name, "ok": answer.ok, "reason": answer.reason} for name, answer in answers.items()
+    ]
+    evidence = {**hook_result.evidence, _RESULTS_KEY: rows, **at_step(green)}
+    for name, answer in answers.items():
+        if not answer.ok:
+            reason = f'your check "{name}" failed{at_share}: {answer.reason}'
+            return replace(hook_result, passed=False, reason=reason, evidence=evidence)
+    reason = f"{hook_result.reason} Your checks passed{at_share}: {', '.join(answers)}."
+    return replace(hook_result, reason=reason.strip(), evidence=evidence)
 
 
 def refused_by_own(check: HookResult) -> bool:
-    """Whether this result failed because one of the team's checks did."""
-    said = check.evidence.get(_SAID)
-    rows = said if isinstance(said, list) and not check.passed else []
+    """Whether this hook result failed because a custom check did."""
+    results = check.evidence.get(_RESULTS_KEY)
+    rows = results if isinstance(results, list) and not check.passed else []
     return any(row["ok"] is False for row in rows)
 
 
 def is_due(deployment: Deployment, checks: Iterable[HookResult]) -> bool:
-    """Whether the team's checks have yet to run at green's current share of the traffic. They do
-    not run at 100 percent, where no step is left to prevent. ``checks``: the results so far."""
+    """Whether the custom checks have yet to run at green's current share of the traffic, given the
+    hook results so far (``checks``).
+
+    They don't run after a failure, in a rollback (which ignores alarms), or at 100%, where no step
+    is left to prevent.
+    """
     green = green_percent(deployment)
     running = deployment.progress is DeploymentStatus.RUNNING
     if not running or deployment.ignores_alarms or not 0 < green < 100:
         return False
-    asked = [check for check in checks if check.name == BETWEEN_STEPS]
-    return all(check.passed and not given_at(check, green) for check in asked)
+    earlier_runs = [check for check in checks if check.name == BETWEEN_STEPS]
+    return all(check.passed and not given_at(check, green) for check in earlier_runs)
 
 
 def green_percent(deployment: Deployment) -> float:
@@ -131,7 +138,7 @@ def green_percent(deployment: Deployment) -> float:
 
 
 def shortened(text: str) -> str:
-    """Reduce foreign text to one short line, so that it cannot pose as part of our message. It is
-    escaped where it is shown."""
+    """Reduce external text to one short line, so that it can't pose as part of our message.
+    Escaping is left to the code that displays it."""
     text = " ".join(text.split())
     return text if len(text) <= LONGEST_REASON else text[: LONGEST_REASON - 1] + "…"

@@ -1,9 +1,10 @@
-"""Records in AWS's free-text fields who started a deployment, who stopped it, and how scaling was
-configured before it.
+"""Stores quorumshift's metadata at the end of a deployment's free-text description.
 
-CodeDeploy has no idempotency token. So a deployment's description carries a *mark* derived from the
-execution: a repeated step finds the deployment, and starts no second one. A build is found by its
-mark after its execution has ended.
+For example, ``[quorumshift 0123456789ab r8 over r7 one-way]`` has a hash of the execution's ID, the
+new revision, the previous revision, and an option.
+
+CodeDeploy has no idempotency token, so a retried step uses the hash to find its deployment instead
+of starting a second one. The hash also identifies a build after its execution has ended.
 """
 
 from __future__ import annotations
@@ -17,31 +18,31 @@ from quorumshift.domain.deployment.progress import alarm_id
 from quorumshift.domain.serialization import KeepsUnknownKeys, stored_as
 
 LONGEST_DESCRIPTION = 256
-"""The longest description that CodeDeploy accepts."""
 
-_MARK = re.compile(r"\[quorumshift ([0-9a-f]{12}) ([^\[\]]*)\]$")
+_METADATA = re.compile(r"\[quorumshift ([0-9a-f]{12}) ([^\[\]]*)\]$")
 _WORD = re.compile(r"over r[0-9]+\b|\S+")
-_SERVED = re.compile(r"was:(sha256:[0-9a-f]{64})")
+_PREVIOUS_DIGEST = re.compile(r"was:(sha256:[0-9a-f]{64})")
 _IGNORES = "ignores:"
 _NO_ALARM_ID = "none"
-"""Matches no alarm. If the engine's alarms are off and the mark lists no ID, every release reads
-that as ``ignoreAlarms``. So a deployment whose alarms only our poll watches must list one."""
+"""A placeholder that matches no alarm. If the engine's alarms are off and the metadata lists no ID,
+every release reads that as ``ignoreAlarms``. So an ``allowDegraded`` deployment, whose alarms only
+our poll watches, must list at least one ID."""
 _ONE_WAY = "one-way"
 _DEGRADED = "relaxed"
-"""With a longer word, the longest mark wouldn't fit into a description."""
-_WAITS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
+"""Stands for ``allowDegraded``. With a longer word, the metadata might not fit in a description."""
+_APPROVAL_WORDS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 
 @dataclass(frozen=True, slots=True)
 class DeploymentMetadata(KeepsUnknownKeys):
-    """The mark in a deployment's description.
+    """The metadata in a deployment's description.
 
     ``execution``: twelve hex digits derived from the execution's id.
     ``revision``: the number of the revision that is deployed.
     ``previous_revision``: the number of the revision that served before, if it is known.
     ``irreversible``: the old revision cannot read what the new one stores.
-    ``approve``: where it waits for an approval.
-    ``unread``: the words that this version does not know.
+    ``approve``: the names of the points at which the deployment waits for an approval.
+    ``unread``: the options that this release doesn't recognize.
     ``previous_digest``: the digest that served before, if that revision names its image by a tag.
     ``ignored_alarm_ids``: the ``alarm_id`` of each alarm that doesn't roll the deployment back.
     ``allows_degraded``: the old nodes need only a quorum.
@@ -76,25 +77,26 @@ def build_metadata(
     ignores_all_alarms: bool = False,
     allows_degraded: bool = False,
 ) -> DeploymentMetadata:
-    """Build the mark of an execution that replaces the revision ``replaces`` with
-    ``task_definition``. All three are ARNs."""
-    digest = hash_execution_id(execution_id)[:12]
+    """Build the metadata for an execution that deploys ``task_definition`` over the revision
+    ``replaces``. All three are ARNs. The old revision is recorded only if it's in the same family.
+    """
+    execution_hash = hash_execution_id(execution_id)[:12]
     family, _, revision = task_definition.rpartition(":")
-    before, _, over = replaces.rpartition(":")
-    served = int(over) if before == family else None
-    ids = tuple(map(alarm_id, ignored_alarms))
+    old_family, _, old_number = replaces.rpartition(":")
+    previous_revision = int(old_number) if old_family == family else None
+    alarm_ids = tuple(map(alarm_id, ignored_alarms))
     if ignores_all_alarms:
-        ids = ()
-    elif allows_degraded and not ids:
-        ids = (_NO_ALARM_ID,)
+        alarm_ids = ()
+    elif allows_degraded and not alarm_ids:
+        alarm_ids = (_NO_ALARM_ID,)
     return DeploymentMetadata(
-        digest,
+        execution_hash,
         int(revision),
-        served,
+        previous_revision,
         irreversible,
         approve,
         previous_digest=previous_digest,
-        ignored_alarm_ids=ids,
+        ignored_alarm_ids=alarm_ids,
         allows_degraded=allows_degraded,
     )
 
@@ -106,52 +108,74 @@ def hash_execution_id(execution_id: str) -> str:
     return hashlib.sha256(execution_id.encode()).hexdigest()[:32]
 
 
-def describe(description: str, mark: DeploymentMetadata) -> str:
-    """Append the mark to ``description``, shortened to what CodeDeploy accepts."""
-    over = f" over r{mark.previous_revision}" if mark.previous_revision is not None else ""
-    final = f" {_ONE_WAY}" if mark.irreversible else ""
-    asks = "".join(f" {word}" for pause, word in _WAITS.items() if pause in mark.approve)
-    was = f" was:{mark.previous_digest}" if mark.previous_digest else ""
-    ignores = f" {_IGNORES}{','.join(mark.ignored_alarm_ids)}" if mark.ignored_alarm_ids else ""
-    degraded = f" {_DEGRADED}" if mark.allows_degraded else ""
-    options = f"{final}{asks}{was}{ignores}{degraded}"
-    tail = f"[quorumshift {mark.execution} r{mark.revision}{over}{options}]"
+def describe(description: str, metadata: DeploymentMetadata) -> str:
+    """Append the metadata to ``description``, truncating the free text to fit CodeDeploy's
+    limit."""
+    previous = (
+        f" over r{metadata.previous_revision}" if metadata.previous_revision is not None else ""
+    )
+    one_way = f" {_ONE_WAY}" if metadata.irreversible else ""
+    approvals = "".join(
+        f" {word}" for pause, word in _APPROVAL_WORDS.items() if pause in metadata.approve
+    )
+    digest = f" was:{metadata.previous_digest}" if metadata.previous_digest else ""
+    ignores = (
+        f" {_IGNORES}{','.join(metadata.ignored_alarm_ids)}" if metadata.ignored_alarm_ids else ""
+    )
+    degraded = f" {_DEGRADED}" if metadata.allows_degraded else ""
+    options = f"{one_way}{approvals}{digest}{ignores}{degraded}"
+    tail = f"[quorumshift {metadata.execution} r{metadata.revision}{previous}{options}]"
     head = description[: max(0, LONGEST_DESCRIPTION - len(tail) - 1)].rstrip()
     return f"{head} {tail}".lstrip()
 
 
 def parse_metadata(description: str | None) -> DeploymentMetadata | None:
-    """Parse the mark in a description, if there is one. Its words may come in any order."""
-    found = _MARK.search(description) if description else None
-    if found is None:
+    """Parse the metadata in a description, if there is any. Its words may come in any order."""
+    match = _METADATA.search(description) if description else None
+    if match is None:
         return None
-    words = _WORD.findall(found[2])
-    revision, over = _number("r", words), _number("over r", words)
+    words = _WORD.findall(match[2])
+    revision, previous = _find_number_after("r", words), _find_number_after("over r", words)
     if revision is None:
         return None
-    was = next((one[1] for one in map(_SERVED.fullmatch, words) if one), "")
+    digest = next(
+        (
+            digest_match[1]
+            for digest_match in map(_PREVIOUS_DIGEST.fullmatch, words)
+            if digest_match
+        ),
+        "",
+    )
     ignores = next((word for word in words if word.startswith(_IGNORES)), "")
-    ids = tuple(ignores.removeprefix(_IGNORES).split(",")) if ignores else ()
-    flags = (_ONE_WAY, _DEGRADED, *_WAITS.values())
-    known = (f"r{revision}", f"over r{over}", f"was:{was}", ignores, *flags)
-    approve = tuple(pause for pause, word in _WAITS.items() if word in words)
-    unread = tuple(word for word in words if word not in known)
+    alarm_ids = tuple(ignores.removeprefix(_IGNORES).split(",")) if ignores else ()
+    flags = (_ONE_WAY, _DEGRADED, *_APPROVAL_WORDS.values())
+    recognized = (f"r{revision}", f"over r{previous}", f"was:{digest}", ignores, *flags)
+    approve = tuple(pause for pause, word in _APPROVAL_WORDS.items() if word in words)
+    unrecognized = tuple(word for word in words if word not in recognized)
     return DeploymentMetadata(
-        found[1], revision, over, _ONE_WAY in words, approve, unread, was, ids, _DEGRADED in words
+        match[1],
+        revision,
+        previous,
+        _ONE_WAY in words,
+        approve,
+        unrecognized,
+        digest,
+        alarm_ids,
+        _DEGRADED in words,
     )
 
 
 def unread_text(words: Sequence[str]) -> str:
-    """Return the clause that reports a mark's unknown words, with its semicolon; or nothing."""
+    """Return a sentence to append to a message if the metadata has unrecognized ``words``."""
     if not words:
         return ""
-    listed = " ".join(words)
+    options = " ".join(words)
     return (
-        f". The deployment has options that this version does not recognize ({listed}); upgrade "
+        f". The deployment has options that this version does not recognize ({options}); upgrade "
         "the quorumshift CLI"
     )
 
 
-def _number(prefix: str, words: Sequence[str]) -> int | None:
-    found = (re.fullmatch(f"{prefix}([0-9]+)", word) for word in words)
-    return next((int(one[1]) for one in found if one), None)
+def _find_number_after(prefix: str, words: Sequence[str]) -> int | None:
+    matches = (re.fullmatch(f"{prefix}([0-9]+)", word) for word in words)
+    return next((int(match[1]) for match in matches if match), None)

@@ -58,8 +58,9 @@ def take_ownership(
 ) -> Owner:
     """Return the record with ``execution`` as the owner.
 
-    ``owner_is_preparing``: the current owner is running, and has no deployment yet. ``replaces``:
-    the request may take over from it. Raises ``DeploymentActive`` if it may not.
+    ``owner_is_preparing`` means that the current owner is running and has no deployment yet. In
+    that case, this raises ``DeploymentActive`` unless the request asks to take over (``replaces``)
+    and its execution didn't start before the owner's.
     """
     if owner_is_preparing and not (replaces and started >= owner.started):
         raise DeploymentActive(describe_busy_owner(execution_name(owner.execution)))

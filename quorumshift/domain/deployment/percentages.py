@@ -1,6 +1,6 @@
-"""Judges the ``minimumHealthyPercent`` and ``maximumPercent`` of a rolling service.
+"""Checks that a rolling service's ``minimumHealthyPercent`` and ``maximumPercent`` are safe.
 
-They are rounded as ECS rounds them (Amazon ECS API Reference, DeploymentConfiguration).
+Task counts are rounded as ECS rounds them (Amazon ECS API Reference, DeploymentConfiguration).
 """
 
 from __future__ import annotations
@@ -12,19 +12,20 @@ from typing import Any
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.policy import Finding
 
-_ONE_MORE = 134
-"""The smallest ``maximumPercent`` with room for one more task beside three or more."""
+_ONE_EXTRA_TASK_PERCENT = 134
+"""The smallest ``maximumPercent`` that allows an extra task in any service with three or more."""
 
 
 @dataclass(frozen=True, slots=True)
 class Percentages:
-    """A service's percentages, and what they must suit.
+    """A service's deployment percentages, and the cluster properties that decide if they're safe.
 
-    ``service``: as DescribeServices returns it.
+    ``service``: the service, as DescribeServices returns it.
     ``voters``: how many of its tasks vote.
-    ``static``: a node comes back under its id.
-    ``votes_by_itself``: a new task does not wait to be promoted.
-    ``beside``: it is the only service of a declared server, so a new node may run beside the old.
+    ``static``: the cluster has static membership.
+    ``votes_by_itself``: a new task becomes a voter without being promoted.
+    ``allows_overlap``: this is a declared server's only service, so a new node may run alongside
+    the old one.
     """
 
     service: Mapping[str, Any]
@@ -34,43 +35,54 @@ class Percentages:
     beside: bool = False
 
     def judge(self) -> Finding:
-        """Say whether ECS can replace one node at a time with them."""
-        desired, (fewest, most), surplus = self._desired, self._tasks, self._surplus
-        seen = f"{self._set}: {fewest} to {most} tasks"
-        if desired and surplus <= 0 and fewest >= desired:
-            why = "ECS cannot start or stop any task, so a deployment would never finish"
+        """Check that the percentages let ECS safely replace one node at a time. If they don't, the
+        finding explains why and includes a fix."""
+        desired, (min_tasks, max_tasks), surplus = self._desired, self._tasks, self._surplus
+        summary = f"{self._set}: {min_tasks} to {max_tasks} tasks"
+        if desired and surplus <= 0 and min_tasks >= desired:
+            problem = "ECS cannot start or stop any task, so a deployment would never finish"
         elif surplus > 1 and self.beside:
-            why = (
+            problem = (
                 f"ECS cannot protect the {surplus} extra nodes, so a rollback would stop them all "
                 "at once"
             )
         elif surplus > 0 and self.static and not self.beside:
-            why = "the old and new tasks would run at the same time with the same member ID"
-            why = why if desired == 1 else "each service would start nodes that ECS cannot protect"
+            problem = "the old and new tasks would run at the same time with the same member ID"
+            problem = (
+                problem
+                if desired == 1
+                else "each service would start nodes that ECS cannot protect"
+            )
         elif desired and 2 * surplus >= self.voters and self.votes_by_itself:
             # A rollback stops s new voters and starts s more, beside the N that are locked.
-            why = (
+            problem = (
                 "new tasks become voters automatically, and a rollback would add so many voters "
                 "that the locked voters would no longer form a quorum"
             )
         else:
-            return Finding("percentages", seen)
-        low, high = self._safe()
+            return Finding("percentages", summary)
+        low, high = self._recommend_percentages()
         fix = f"set minimumHealthyPercent to {low} and maximumPercent to {high}"
-        if self._rebalances(high):
+        if self._conflicts_with_rebalancing(high):
             fix += (
                 ", and set availabilityZoneRebalancing to DISABLED, which ECS requires with these "
                 "values"
             )
-        return Finding("percentages", f"{seen}; {why}", f"{fix} (this does not restart any tasks)")
+        return Finding(
+            "percentages", f"{summary}; {problem}", f"{fix} (this does not restart any tasks)"
+        )
 
     def correction(self) -> dict[str, Any]:
-        """Return the parameters of UpdateService that make them safe; empty: they are."""
+        """Return the UpdateService parameters that make the percentages safe, if any are needed."""
         if not self.judge().fix:
             return {}
-        low, high = self._safe()
+        low, high = self._recommend_percentages()
         safe = {"minimumHealthyPercent": low, "maximumPercent": high}
-        rebalancing = {"availabilityZoneRebalancing": "DISABLED"} if self._rebalances(high) else {}
+        rebalancing = (
+            {"availabilityZoneRebalancing": "DISABLED"}
+            if self._conflicts_with_rebalancing(high)
+            else {}
+        )
         return {"deploymentConfiguration": {**self._configuration, **safe}, **rebalancing}
 
     @property
@@ -82,80 +94,106 @@ class Percentages:
         return int(self.service.get("desiredCount") or 0)
 
     @property
-    def _percent(self) -> tuple[int, int]:
-        has = self._configuration
-        return int(has.get("minimumHealthyPercent", 100)), int(has.get("maximumPercent", 200))
+    def _percent_range(self) -> tuple[int, int]:
+        """``minimumHealthyPercent`` and ``maximumPercent``, with ECS's defaults."""
+        configuration = self._configuration
+        return int(configuration.get("minimumHealthyPercent", 100)), int(
+            configuration.get("maximumPercent", 200)
+        )
 
     @property
     def _set(self) -> str:
-        return "minimumHealthyPercent {} and maximumPercent {}".format(*self._percent)
+        return "minimumHealthyPercent {} and maximumPercent {}".format(*self._percent_range)
 
     @property
     def _tasks(self) -> tuple[int, int]:
         """The fewest and the most tasks during a deployment."""
-        low, high = self._percent
+        low, high = self._percent_range
         return -(-self._desired * low // 100), self._desired * high // 100
 
     @property
     def _surplus(self) -> int:
+        """How many new tasks ECS can start before it stops an old one."""
         return min(self._tasks[1] - self._desired, self._desired)
 
-    def _safe(self) -> tuple[int, int]:
-        """The ``minimumHealthyPercent`` and ``maximumPercent`` to advise."""
+    def _recommend_percentages(self) -> tuple[int, int]:
+        """Return a safe ``minimumHealthyPercent`` and ``maximumPercent``.
+
+        Where an extra task is unsafe, these make ECS stop one task first. Otherwise, ECS starts a
+        new task first. 134% is preferred, as long as it adds fewer tasks than half of the voters.
+        """
         desired = self._desired
-        exact, more = -(-100 * (desired + 1) // desired), desired * _ONE_MORE // 100 - desired
+        one_extra_percent, extra_tasks = (
+            -(-100 * (desired + 1) // desired),
+            desired * _ONE_EXTRA_TASK_PERCENT // 100 - desired,
+        )
         if self.beside and self._surplus > 0:
-            return 100, exact
+            return 100, one_extra_percent
         if self.static or (self.votes_by_itself and self.voters < 3):
             return 100 * (desired - 1) // desired, 100
-        return 100, _ONE_MORE if 0 < 2 * more < self.voters else exact
+        return (
+            100,
+            _ONE_EXTRA_TASK_PERCENT if 0 < 2 * extra_tasks < self.voters else one_extra_percent,
+        )
 
-    def _rebalances(self, maximum: int) -> bool:
-        """Whether ECS would refuse this ``maximumPercent`` (Amazon ECS Developer Guide, "Balancing
-        an Amazon ECS service across Availability Zones")."""
+    def _conflicts_with_rebalancing(self, maximum: int) -> bool:
+        """Whether ECS would reject this ``maximumPercent`` because zone rebalancing is on (Amazon
+        ECS Developer Guide, "Balancing an Amazon ECS service across Availability Zones")."""
         return maximum == 100 and self.service.get("availabilityZoneRebalancing") == "ENABLED"
 
 
 def unguarded_text(services: Sequence[Percentages]) -> str:
-    """Say what ECS does when all these services are deployed, and nothing is locked."""
-    nodes, voters = sum(one._desired for one in services), sum(one.voters for one in services)
-    first = sum(one._desired - one._tasks[0] for one in services)
-    beside = sum(min(one._surplus, one._tasks[0]) for one in services if one._surplus > 0)
-    where = f"With {', or '.join(dict.fromkeys(one._set for one in services))}, ECS"
+    """Describe what ECS would do to the quorum if all these services were deployed without
+    locks."""
+    nodes, voters = (
+        sum(service._desired for service in services),
+        sum(service.voters for service in services),
+    )
+    stopped_first = sum(service._desired - service._tasks[0] for service in services)
+    overlapping = sum(
+        min(service._surplus, service._tasks[0]) for service in services if service._surplus > 0
+    )
+    opening = f"With {', or '.join(dict.fromkeys(service._set for service in services))}, ECS"
     if len(services) > 1:
-        where = f"This assumes that all services are updated at once. {where}"
+        opening = f"This assumes that all services are updated at once. {opening}"
     if not nodes:
         return "Every service has a desired count of 0."
-    if not first + beside:
-        return f"{where} cannot start or stop any task, so a deployment would never finish."
-    does = [f"stops {first} of {nodes} nodes before any replacement is running"] if first else []
-    if beside and services[0].static and nodes == len(services):
-        twins = f"starts a second task with the same member ID for {beside} of {nodes} nodes"
+    if not stopped_first + overlapping:
+        return f"{opening} cannot start or stop any task, so a deployment would never finish."
+    effects = (
+        [f"stops {stopped_first} of {nodes} nodes before any replacement is running"]
+        if stopped_first
+        else []
+    )
+    if overlapping and services[0].static and nodes == len(services):
+        twins = f"starts a second task with the same member ID for {overlapping} of {nodes} nodes"
         risk = (
             "These duplicates can form an empty cluster, after which ECS stops the nodes that have "
             "the data"
         )
-        return f"{where} {', and '.join([*does, twins])}. {risk}."
-    if beside:
-        does.append(
-            f"stops {beside} of {nodes} nodes as soon as the replacements are running, even if "
+        return f"{opening} {', and '.join([*effects, twins])}. {risk}."
+    if overlapping:
+        effects.append(
+            f"stops {overlapping} of {nodes} nodes as soon as the replacements are running, even if "
             "they are not voters yet"
         )
     needed = quorum(voters)
     result = f"The cluster needs {needed} of {voters} voters, so it loses quorum"
-    if voters - first - beside >= needed:
+    if voters - stopped_first - overlapping >= needed:
         result += (
             " if ECS continues before a new node becomes a voter, or if the new version crashes "
             "later"
         )
-    return f"{where} {', and '.join(does)}. {result}."
+    return f"{opening} {', and '.join(effects)}. {result}."
 
 
 def complaints(findings: Mapping[str, Finding]) -> list[str]:
-    """Return a sentence for each fault, with the services that have it. ``findings``: by
-    service."""
+    """Return a sentence for each distinct blocking finding, naming the services that have it.
+    ``findings`` is keyed by service name."""
     services: dict[Finding, list[str]] = {}
-    for name, found in findings.items():
-        if found.refuses:
-            services.setdefault(found, []).append(name)
-    return [f"{', '.join(names)}: {one.seen}; {one.fix}" for one, names in services.items()]
+    for name, finding in findings.items():
+        if finding.refuses:
+            services.setdefault(finding, []).append(name)
+    return [
+        f"{', '.join(names)}: {finding.seen}; {finding.fix}" for finding, names in services.items()
+    ]

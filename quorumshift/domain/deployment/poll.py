@@ -45,7 +45,7 @@ ALARM_OVERRIDE = (
     "--ignore-firing-alarms (ignore-firing-alarms in the GitHub action, ignoreFiringAlarms in a "
     "request)"
 )
-_AFTER_HOOK = {
+_ADVICE_BY_HOOK = {
     "BeforeInstall": "No new tasks were started, so you can deploy the same image again.",
     HANDOVER_STAGE: "Check the logs of the Raft leader and the green tasks to see why the "
     "handover failed, then deploy again.",
@@ -56,9 +56,9 @@ _AFTER_HOOK = {
 class OngoingProblem:
     """A problem that every poll has observed since it first appeared.
 
-    ``what``: the failed hook, the alarm, the cluster, or the pending approval.
-    ``waited``: the seconds that the state machine had waited when it first appeared.
-    ``at``: when it first appeared, in epoch seconds.
+    ``key``: identifies the failed hook, the alarm, the cluster, or the pending approval.
+    ``waited``: the seconds that the state machine had waited when the problem first appeared.
+    ``at``: when the problem first appeared, in epoch seconds.
     """
 
     what: str
@@ -94,26 +94,22 @@ class DeploymentAssessment:
 
 @dataclass(frozen=True, slots=True)
 class DeploymentObservation:
-    """Everything known of a deployment at one time.
+    """Everything that one poll knows about a deployment. Rolling deployments use a subclass.
 
-    ``at``: epoch seconds.
-    ``waited``: seconds that the state machine has spent in its waits. They are counted instead of
-    reading a clock, so a slow function does not use up the deadline.
-    ``deadline``: the most that ``waited`` may become.
-    ``deployment``: as the engine reports it.
-    ``alarms``: those of the deployment group.
-    ``failures``: green tasks that stopped.
-    ``checks``: the results of the hooks so far.
-    ``cluster``: the Raft cluster, ``None`` if it was not observed.
-    ``verdict``: whether that cluster is healthy.
-    ``ongoing_problems``: problems that persist.
-    ``assessment``: the assessment.
-    ``aws_error``: why AWS was unreachable this time. If it is not empty, everything except ``at`` and
-    ``waited`` is from the poll before.
-    ``missed``: how many polls have failed so far (``domain/deployment/budgets.py``).
-    ``early``: how many polls came before their time, because of an event.
-    ``renewed``: ``waited`` when the vote locks were last renewed.
-    ``analysis``: of the metrics, while the team's checks compare some.
+    ``at``: the time of the poll, in epoch seconds.
+    ``waited``: the seconds that the state machine has spent in its waits. They're counted instead
+    of reading a clock, so that a slow function doesn't use up the deadline.
+    ``deadline``: the value of ``waited`` at which the deployment times out.
+    ``alarms``: the deployment group's alarms.
+    ``failures``: the green tasks that have stopped.
+    ``checks``: the hook results so far.
+    ``cluster``, ``verdict``: the Raft cluster and its health, if the cluster was observed.
+    ``aws_error``: why AWS was unreachable during this poll. If it's set, everything except ``at``
+    and ``waited`` is from the previous poll.
+    ``missed``: how many polls have failed so far (see ``budgets.py``).
+    ``early``: how many polls an event has triggered ahead of time.
+    ``renewed``: the value of ``waited`` when the vote locks were last renewed.
+    ``analysis``: the state of the canary analysis, if there are metric checks.
     """
 
     at: float
@@ -140,7 +136,8 @@ class DeploymentObservation:
     )
 
     def special_ending(self) -> DeploymentAssessment | None:
-        """Return why the deployment has ended, if only this sort of deployment ends that way."""
+        """Return a failure that's specific to this type of deployment, if there is one. For
+        blue/green, that means being superseded by a deployment started outside quorumshift."""
         if not self.deployment.replaced_by:
             return None
         return DeploymentAssessment(
@@ -154,44 +151,54 @@ class DeploymentObservation:
 
 
 def interpret(
-    fresh: DeploymentObservation, previous: DeploymentObservation | None, policy: Policy
+    observation: DeploymentObservation, previous: DeploymentObservation | None, policy: Policy
 ) -> DeploymentObservation:
-    """Add to ``fresh`` the problems that persist since the previous poll, and the assessment."""
-    before = {problem.what: problem for problem in previous.ongoing_problems} if previous else {}
-    worries = tuple(
-        before.get(what, OngoingProblem(what, fresh.waited, fresh.at)) for what in _worries(fresh)
+    """Return the observation with its ongoing problems and its assessment filled in. A problem that
+    the previous poll also saw keeps its start time."""
+    earlier_problems = (
+        {problem.what: problem for problem in previous.ongoing_problems} if previous else {}
     )
-    carried = replace(fresh, ongoing_problems=worries)
-    return replace(carried, assessment=assess_deployment(carried, policy))
+    problems = tuple(
+        earlier_problems.get(key, OngoingProblem(key, observation.waited, observation.at))
+        for key in _list_problem_keys(observation)
+    )
+    updated = replace(observation, ongoing_problems=problems)
+    return replace(updated, assessment=assess_deployment(updated, policy))
 
 
-def assess_deployment(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment:
-    """Decide what follows from an observation. Never raises.
+def assess_deployment(observation: DeploymentObservation, policy: Policy) -> DeploymentAssessment:
+    """Decide whether the deployment continues, has ended, or must be stopped. Never raises.
 
-    If AWS did not respond, the decision is to wait: a stale observation decides nothing. Once blue
-    is stopping, or cannot take its votes back, only the deadline stops the deployment.
+    Only the deadline can stop a deployment if the observation is stale because AWS didn't respond,
+    or if blue is stopping or can't take its votes back.
     """
-    if seen.aws_error:
-        return _late(seen) or DeploymentAssessment(DeploymentDecision.WAIT)
-    if seen.deployment.progress is DeploymentStatus.SUCCEEDED:
+    if observation.aws_error:
+        return _check_deadline(observation) or DeploymentAssessment(DeploymentDecision.WAIT)
+    if observation.deployment.progress is DeploymentStatus.SUCCEEDED:
         return DeploymentAssessment(DeploymentDecision.SUCCEEDED)
-    if seen.deployment.progress is DeploymentStatus.RUNNING:
-        final = is_unsafe_to_stop(seen.deployment, seen.cluster)
-        found = _late(seen) if final else _danger(seen, policy)
-        return found or DeploymentAssessment(DeploymentDecision.WAIT)
-    if seen.deployment.ended_by is EndedBy.ALARM:
-        return _with_override(_ending(seen), seen, policy)
-    return _ending(seen)
+    if observation.deployment.progress is DeploymentStatus.RUNNING:
+        must_continue = is_unsafe_to_stop(observation.deployment, observation.cluster)
+        stop_reason = (
+            _check_deadline(observation)
+            if must_continue
+            else _find_reason_to_stop(observation, policy)
+        )
+        return stop_reason or DeploymentAssessment(DeploymentDecision.WAIT)
+    if observation.deployment.ended_by is EndedBy.ALARM:
+        return _add_degraded_advice(_ending(observation), observation, policy)
+    return _ending(observation)
 
 
-def _with_override(
-    found: DeploymentAssessment, seen: DeploymentObservation, policy: Policy
+def _add_degraded_advice(
+    assessment: DeploymentAssessment, observation: DeploymentObservation, policy: Policy
 ) -> DeploymentAssessment:
     """Recommend ``allowDegraded`` if the old nodes are degraded, and this deployment lacked it."""
-    is_blue_green = type(seen) is DeploymentObservation
-    if seen.deployment.allows_degraded or not is_blue_green:
-        return found
-    return replace(found, advice=suggest_override(found.advice, seen.cluster, policy))
+    is_blue_green = type(observation) is DeploymentObservation
+    if observation.deployment.allows_degraded or not is_blue_green:
+        return assessment
+    return replace(
+        assessment, advice=suggest_override(assessment.advice, observation.cluster, policy)
+    )
 
 
 def failure_limit(desired: int) -> int:
@@ -201,104 +208,133 @@ def failure_limit(desired: int) -> int:
     return max(3, math.ceil(desired / 2))
 
 
-def first_fault(seen: DeploymentObservation) -> DeploymentAssessment | None:
-    """Why the new version is bad, for an engine that leaves all judgement to the poll."""
-    if len(seen.failures) >= failure_limit(seen.cluster.desired if seen.cluster else 0):
-        return _tasks_do_not_start(seen)
-    if refused := [check for check in seen.checks if check.refused]:
-        return _check_failed(refused[0])
-    return _alarm(seen) if any(alarm.firing for alarm in seen.alarms) else None
-
-
-def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment | None:
-    desired = seen.cluster.desired if seen.cluster else 0
-    if len(seen.failures) >= failure_limit(desired):
-        return _tasks_do_not_start(seen)
-    worries = {problem.what: problem for problem in seen.ongoing_problems}
-    for check in seen.checks:
-        problem = worries.get(f"check {check.name}")
-        # The engine knows nothing of what a poll found.
-        grace = 0 if check.name in (BETWEEN_STEPS, METRICS) else GRACE_SECONDS
-        if problem and seen.waited - problem.waited >= grace:
-            return _check_failed(check)
-    # In these two cases the engine may not be watching the alarms, so don't wait for it.
-    # The second includes allowDegraded (see ``mark_for``).
-    is_up_to_us = seen.deployment.irreversible or seen.deployment.ignored_alarm_ids
-    grace = 0 if is_up_to_us else GRACE_SECONDS
-    for alarm in seen.alarms:
-        problem = worries.get(f"alarm {alarm.name}")
-        if problem and seen.waited - problem.waited >= grace:
-            return _with_override(_alarm(seen), seen, policy)
-    if (problem := worries.get("cluster")) and seen.at - problem.at >= _cluster_grace(seen, policy):
-        return _with_override(_cluster(seen, problem), seen, policy)
-    if (problem := worries.get(HANDOVER.name)) and (
-        seen.waited - problem.waited >= HANDOVER_MINUTES * 60
-        or approval_of(seen.checks).is_late(seen.at)
+def first_fault(observation: DeploymentObservation) -> DeploymentAssessment | None:
+    """Return the first sign of a bad version: failing tasks, a failed check or a firing alarm. This
+    is for an engine that doesn't react to those itself, so there's no grace period."""
+    if len(observation.failures) >= failure_limit(
+        observation.cluster.desired if observation.cluster else 0
     ):
-        return _not_approved(seen)
-    return _late(seen)
+        return _describe_task_failures(observation)
+    if refused := [check for check in observation.checks if check.refused]:
+        return _describe_failed_check(refused[0])
+    return (
+        _describe_firing_alarms(observation)
+        if any(alarm.firing for alarm in observation.alarms)
+        else None
+    )
 
 
-def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
-    if seen.waited < seen.deadline:
+def _find_reason_to_stop(
+    observation: DeploymentObservation, policy: Policy
+) -> DeploymentAssessment | None:
+    """Return the first reason to stop a running deployment, or ``None`` if it can continue.
+
+    A failed check, an alarm or an unhealthy cluster counts only after its grace period.
+    """
+    desired = observation.cluster.desired if observation.cluster else 0
+    if len(observation.failures) >= failure_limit(desired):
+        return _describe_task_failures(observation)
+    problems = {problem.what: problem for problem in observation.ongoing_problems}
+    for check in observation.checks:
+        problem = problems.get(f"check {check.name}")
+        # The poll runs these two checks itself, so the engine will never act on them.
+        grace = 0 if check.name in (BETWEEN_STEPS, METRICS) else GRACE_SECONDS
+        if problem and observation.waited - problem.waited >= grace:
+            return _describe_failed_check(check)
+    # In these two cases the engine may not be watching the alarms, so don't wait for it.
+    # The second includes allowDegraded (see ``build_metadata``).
+    only_we_watch_alarms = (
+        observation.deployment.irreversible or observation.deployment.ignored_alarm_ids
+    )
+    grace = 0 if only_we_watch_alarms else GRACE_SECONDS
+    for alarm in observation.alarms:
+        problem = problems.get(f"alarm {alarm.name}")
+        if problem and observation.waited - problem.waited >= grace:
+            return _add_degraded_advice(_describe_firing_alarms(observation), observation, policy)
+    if (
+        problem := problems.get("cluster")
+    ) and observation.at - problem.at >= _choose_cluster_grace_seconds(observation, policy):
+        return _add_degraded_advice(
+            _describe_unhealthy_cluster(observation, problem), observation, policy
+        )
+    if (problem := problems.get(HANDOVER.name)) and (
+        observation.waited - problem.waited >= HANDOVER_MINUTES * 60
+        or approval_of(observation.checks).is_late(observation.at)
+    ):
+        return _describe_approval_timeout(observation)
+    return _check_deadline(observation)
+
+
+def _check_deadline(observation: DeploymentObservation) -> DeploymentAssessment | None:
+    """Return a decision to stop the deployment if it has timed out, or else ``None``."""
+    if observation.waited < observation.deadline:
         return None
-    where = where_it_is(seen)
-    if seen.aws_error:
-        where = f"last seen {where}, before AWS stopped responding: {seen.aws_error}"
+    position = where_it_is(observation)
+    if observation.aws_error:
+        position = f"last seen {position}, before AWS stopped responding: {observation.aws_error}"
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "DeadlinePassed",
-        f"the deployment timed out after {seen.deadline // 60} minutes ({where})",
+        f"the deployment timed out after {observation.deadline // 60} minutes ({position})",
         "Find out why that stage was slow. If it just needs more time, increase "
         "deployment.deadline_minutes.",
     )
 
 
-def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
-    if found := seen.special_ending():
-        return found
-    failed = [check for check in seen.checks if check.refused]
-    if seen.deployment.ended_by is EndedBy.ALARM:
-        return replace(_alarm(seen), decision=DeploymentDecision.FAILED)
-    if failed and seen.deployment.ended_by is not EndedBy.REQUEST:
-        return replace(_check_failed(failed[0]), decision=DeploymentDecision.FAILED)
-    if seen.deployment.ended_by is EndedBy.REQUEST:
+def _ending(observation: DeploymentObservation) -> DeploymentAssessment:
+    """Return a ``FAILED`` assessment with the most specific known reason why the deployment ended.
+
+    A failed check explains a requested stop only if it records a preemption (``CONTINUE``).
+    """
+    if special_failure := observation.special_ending():
+        return special_failure
+    failed = [check for check in observation.checks if check.refused]
+    if observation.deployment.ended_by is EndedBy.ALARM:
+        return replace(_describe_firing_alarms(observation), decision=DeploymentDecision.FAILED)
+    if failed and observation.deployment.ended_by is not EndedBy.REQUEST:
+        return replace(_describe_failed_check(failed[0]), decision=DeploymentDecision.FAILED)
+    if observation.deployment.ended_by is EndedBy.REQUEST:
         for check in failed:
             if check.name == CONTINUE:
-                return replace(_check_failed(check), decision=DeploymentDecision.FAILED)
-        return stopped_by_request(seen)
-    if seen.deployment.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
-        return replace(_not_approved(seen), decision=DeploymentDecision.FAILED)
-    if seen.failures:
-        return replace(_tasks_do_not_start(seen), decision=DeploymentDecision.FAILED)
-    return _engine_failed(seen.deployment)
+                return replace(_describe_failed_check(check), decision=DeploymentDecision.FAILED)
+        return stopped_by_request(observation)
+    if observation.deployment.ended_by is EndedBy.CHECK and approval_of(observation.checks).is_open:
+        return replace(_describe_approval_timeout(observation), decision=DeploymentDecision.FAILED)
+    if observation.failures:
+        return replace(_describe_task_failures(observation), decision=DeploymentDecision.FAILED)
+    return _describe_engine_failure(observation.deployment)
 
 
-def _engine_failed(deployment: Deployment) -> DeploymentAssessment:
-    broken = [stage for stage in deployment.stages if stage.status is StageStatus.FAILED]
-    what = f"stage {', '.join(stage.name for stage in broken)}" if broken else "the deployment"
-    messages = dict.fromkeys((*(stage.message for stage in broken), deployment.message))
-    why = "; ".join(filter(None, messages)) or "AWS reported no reason"
+def _describe_engine_failure(deployment: Deployment) -> DeploymentAssessment:
+    """Build the assessment from the engine's own messages, when no better cause is known."""
+    failed_stages = [stage for stage in deployment.stages if stage.status is StageStatus.FAILED]
+    subject = (
+        f"stage {', '.join(stage.name for stage in failed_stages)}"
+        if failed_stages
+        else "the deployment"
+    )
+    messages = dict.fromkeys((*(stage.message for stage in failed_stages), deployment.message))
+    reason = "; ".join(filter(None, messages)) or "AWS reported no reason"
     advice = "Check whether the image caused the failure, fix it if so, and deploy again."
     if deployment.ended_by is EndedBy.CHECK:
         advice = (
             "The hook did not record a result. Check its Lambda function's logs in CloudWatch Logs."
         )
-    if "must be behind listener" in why:
+    if "must be behind listener" in reason:
         advice = (
             "Run `quorumshift status` for the command that fixes the listener, then deploy again."
         )
-    cause = f"{what} failed: {why}"
+    cause = f"{subject} failed: {reason}"
     return DeploymentAssessment(DeploymentDecision.FAILED, "RolloutFailed", cause, advice)
 
 
-def stopped_by_request(seen: DeploymentObservation) -> DeploymentAssessment:
-    """Say who has stopped the deployment, as far as that is known."""
-    if request := find_stop(seen.checks):
-        cause = f"the deployment was {request.text(f' ({where_it_is(seen)})')}"
+def stopped_by_request(observation: DeploymentObservation) -> DeploymentAssessment:
+    """Build the assessment of a manually stopped deployment, naming who stopped it if known."""
+    if request := find_stop(observation.checks):
+        cause = f"the deployment was {request.text(f' ({where_it_is(observation)})')}"
         advice = "Resolve the issue that led to the stop, then deploy again."
     else:
-        cause = f"the deployment was stopped manually ({where_it_is(seen)})"
+        cause = f"the deployment was stopped manually ({where_it_is(observation)})"
         advice = (
             "Check CloudTrail to see who stopped the deployment, and ask them why before you "
             "deploy again."
@@ -306,33 +342,35 @@ def stopped_by_request(seen: DeploymentObservation) -> DeploymentAssessment:
     return DeploymentAssessment(DeploymentDecision.FAILED, "StoppedByRequest", cause, advice)
 
 
-def _not_approved(seen: DeploymentObservation) -> DeploymentAssessment:
-    if approval_of(seen.checks).pause is HANDOVER:
+def _describe_approval_timeout(observation: DeploymentObservation) -> DeploymentAssessment:
+    if approval_of(observation.checks).pause is HANDOVER:
         cause = f"the handover was not approved within {HANDOVER_MINUTES} minutes"
-        look = "checked how green handles production traffic"
+        review_step = "checked how green handles production traffic"
     else:
         cause = (
             "the deployment was not approved in time, so the new version received no production "
             "traffic"
         )
-        look = "tested green through the test listener"
-    advice = f"Deploy again, and approve the deployment once you have {look}."
+        review_step = "tested green through the test listener"
+    advice = f"Deploy again, and approve the deployment once you have {review_step}."
     return DeploymentAssessment(DeploymentDecision.DANGER, "NotApproved", cause, advice)
 
 
-def _tasks_do_not_start(seen: DeploymentObservation) -> DeploymentAssessment:
-    last = seen.failures[-1]
+def _describe_task_failures(observation: DeploymentObservation) -> DeploymentAssessment:
+    last = observation.failures[-1]
     code = f", exit code {last.exit_code}" if last.exit_code is not None else ""
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "TasksDoNotStart",
-        f"{len(seen.failures)} {seen.new_tasks} tasks stopped (most recent reason: "
+        f"{len(observation.failures)} {observation.new_tasks} tasks stopped (most recent reason: "
         f"{last.reason}{code})",
         "Run `quorumshift report` to see the task logs, then fix the image and deploy again.",
     )
 
 
-def _check_failed(check: HookResult) -> DeploymentAssessment:
+def _describe_failed_check(check: HookResult) -> DeploymentAssessment:
+    """Build the decision to stop for a failed hook result. Besides a failed check, the result may
+    record a rejected approval or a preemption."""
     if check.name in (TRAFFIC.answer, HANDOVER.answer):
         return DeploymentAssessment(
             DeploymentDecision.DANGER,
@@ -361,73 +399,91 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
             check.reason,
             "Fix the problem that the check reported (or the check itself), then deploy again.",
         )
-    advice = _AFTER_HOOK.get(check.name, "Fix the problem, then deploy again.")
+    advice = _ADVICE_BY_HOOK.get(check.name, "Fix the problem, then deploy again.")
     if check.reason.startswith(UNSHIFTED):
         advice = CHECK_RULES
     cause = f"{check.name} failed: {check.reason}"
     return DeploymentAssessment(DeploymentDecision.DANGER, "CheckFailed", cause, advice)
 
 
-def _alarm(seen: DeploymentObservation) -> DeploymentAssessment:
-    firing = [one for one in seen.alarms if one.firing and not seen.deployment.ignores(one.name)]
+def _describe_firing_alarms(observation: DeploymentObservation) -> DeploymentAssessment:
+    firing = [
+        alarm
+        for alarm in observation.alarms
+        if alarm.firing and not observation.deployment.ignores(alarm.name)
+    ]
     names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in firing)
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "AlarmRang",
-        f"an alarm fired: {names or seen.deployment.message}",
+        f"an alarm fired: {names or observation.deployment.message}",
         "Compare the alarm's metric for the old and the new version, then fix the image or the "
-        f"threshold.{seen.about_alarms} If the alarm was firing before the deployment started, "
+        f"threshold.{observation.about_alarms} If the alarm was firing before the deployment started, "
         f"deploy again with {ALARM_OVERRIDE}.",
     )
 
 
-def _cluster(seen: DeploymentObservation, problem: OngoingProblem) -> DeploymentAssessment:
-    reasons = seen.verdict.sentence if seen.verdict else ""
+def _describe_unhealthy_cluster(
+    observation: DeploymentObservation, problem: OngoingProblem
+) -> DeploymentAssessment:
+    reasons = observation.verdict.sentence if observation.verdict else ""
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "ClusterInDanger",
-        f"the Raft cluster has been unhealthy for {seen.at - problem.at:.0f} s: {reasons}",
+        f"the Raft cluster has been unhealthy for {observation.at - problem.at:.0f} s: {reasons}",
         "Restore the voters, and deploy again when `quorumshift verify` passes.",
     )
 
 
-def _cluster_grace(seen: DeploymentObservation, policy: Policy) -> float:
-    """How many seconds the cluster may be unhealthy. A handover changes votes and leader on purpose
-    and checks every step itself, so it gets as long as an election may take."""
-    handing_over = seen.deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
-    known_bad = seen.verdict is not None and seen.verdict.decision is Decision.ABORT
+def _choose_cluster_grace_seconds(observation: DeploymentObservation, policy: Policy) -> float:
+    """Return how long the cluster may be unhealthy before the deployment is stopped.
+
+    A definitely unsafe cluster gets only the stabilisation time, except during a handover. That
+    changes the voters and the leader on purpose and checks every step itself, so it gets as long as
+    an election may take.
+    """
+    handing_over = observation.deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    known_bad = observation.verdict is not None and observation.verdict.decision is Decision.ABORT
     if known_bad and not handing_over:
         return policy.stabilisation_seconds
     return policy.settle_deadline_seconds
 
 
-def _worries(seen: DeploymentObservation) -> Iterator[str]:
-    for check in seen.checks:
+def _list_problem_keys(observation: DeploymentObservation) -> Iterator[str]:
+    """Yield an ``OngoingProblem`` key for each problem that this poll observed."""
+    for check in observation.checks:
         if check.refused:
             yield f"check {check.name}"
-    for alarm in seen.alarms:
-        if alarm.firing and not seen.deployment.ignores(alarm.name):
+    for alarm in observation.alarms:
+        if alarm.firing and not observation.deployment.ignores(alarm.name):
             yield f"alarm {alarm.name}"
-    if seen.verdict is not None and seen.verdict.decision is not Decision.PROCEED:
+    if observation.verdict is not None and observation.verdict.decision is not Decision.PROCEED:
         yield "cluster"
-    if approval_of(seen.checks, HANDOVER).is_open:
+    if approval_of(observation.checks, HANDOVER).is_open:
         yield HANDOVER.name
 
 
-def where_it_is(seen: DeploymentObservation) -> str:
-    running = [one.name for one in seen.deployment.stages if one.status is StageStatus.RUNNING]
-    done = [one.name for one in seen.deployment.stages if one.status is StageStatus.DONE]
-    done = done or [check.name for check in seen.checks if check.passed]  # ECS forgets its stages
-    place = (
+def where_it_is(observation: DeploymentObservation) -> str:
+    """Return a phrase such as ``during AllowTraffic, with 10% of traffic on green``."""
+    running = [
+        stage.name for stage in observation.deployment.stages if stage.status is StageStatus.RUNNING
+    ]
+    done = [
+        stage.name for stage in observation.deployment.stages if stage.status is StageStatus.DONE
+    ]
+    done = done or [
+        check.name for check in observation.checks if check.passed
+    ]  # ECS forgets its stages
+    position = (
         f"during {running[0]}"
         if running
         else f"after {done[-1]}"
         if done
         else "before the first stage"
     )
-    if seen.deployment.traffic is None:
-        return place
-    return f"{place}, with {seen.deployment.traffic.green:g}% of traffic on green"
+    if observation.deployment.traffic is None:
+        return position
+    return f"{position}, with {observation.deployment.traffic.green:g}% of traffic on green"
 
 
 NAMESPACE = "quorumshift"
@@ -438,7 +494,7 @@ _UNITS = {GREEN_TRAFFIC: "Percent"}
 
 
 def poll_metrics(
-    service: str, seen: DeploymentObservation, previous: DeploymentObservation | None
+    service: str, observation: DeploymentObservation, previous: DeploymentObservation | None
 ) -> dict[str, Any]:
     """Build the dashboard's metrics from one poll. What was not observed is left out.
 
@@ -447,33 +503,35 @@ def poll_metrics(
     healthy voter is behind the leader.
     """
     values: dict[str, float] = {}
-    if seen.cluster is not None:
-        values[VOTERS] = len(seen.cluster.voters)
-        term = _term(seen.cluster)
-        before = _term(previous.cluster) if previous and previous.cluster else None
-        if term is not None and before is not None:
-            values[LEADER_CHANGES] = max(0, term - before)
-    if seen.verdict is not None and seen.verdict.evidence.lag is not None:
-        values[LAG] = seen.verdict.evidence.lag
-    if seen.deployment.traffic is not None:
-        values[GREEN_TRAFFIC] = seen.deployment.traffic.green
-    return {**embedded(service, seen.at, values), "Deployment": seen.deployment.id}
+    if observation.cluster is not None:
+        values[VOTERS] = len(observation.cluster.voters)
+        term = _find_highest_term(observation.cluster)
+        previous_term = (
+            _find_highest_term(previous.cluster) if previous and previous.cluster else None
+        )
+        if term is not None and previous_term is not None:
+            values[LEADER_CHANGES] = max(0, term - previous_term)
+    if observation.verdict is not None and observation.verdict.evidence.lag is not None:
+        values[LAG] = observation.verdict.evidence.lag
+    if observation.deployment.traffic is not None:
+        values[GREEN_TRAFFIC] = observation.deployment.traffic.green
+    return {**embedded(service, observation.at, values), "Deployment": observation.deployment.id}
 
 
 def embedded(service: str, at: float, values: Mapping[str, float]) -> dict[str, Any]:
     """Build a log line in CloudWatch's embedded metric format, from which CloudWatch extracts the
     metrics. ``at``: epoch seconds."""
-    described = {
+    directive = {
         "Namespace": NAMESPACE,
         "Dimensions": [[DIMENSION]],
         "Metrics": [{"Name": name, "Unit": _UNITS.get(name, "Count")} for name in values],
     }
     return {
-        "_aws": {"Timestamp": round(at * 1000), "CloudWatchMetrics": [described]},
+        "_aws": {"Timestamp": round(at * 1000), "CloudWatchMetrics": [directive]},
         DIMENSION: service,
         **values,
     }
 
 
-def _term(cluster: ClusterObservation) -> int | None:
+def _find_highest_term(cluster: ClusterObservation) -> int | None:
     return max((node.report.term for node in cluster.nodes if node.report), default=None)

@@ -16,12 +16,13 @@ from quorumshift.domain.serialization import stored_as
 
 WAS_STOPPED = "the rollout was stopped"
 """The start of the reason if a handover was reversed because its deployment was stopped."""
-_PERCENT = "greenPercent"
+_GREEN_PERCENT_KEY = "greenPercent"
 """The key of the evidence that holds the traffic step at which a result was returned."""
 UNSENT = "unsent"
 """The key of the evidence that marks a pass which ECS only receives if the handover succeeds."""
 REQUEST_DETAILS_KEY = "asked"
-"""The key of the first hook's evidence with the deployment's mark: ECS may not show that again."""
+"""The evidence key under which the first hook saves the deployment's metadata, because ECS may not
+show the metadata again."""
 
 
 class DeploymentStatus(StrEnum):
@@ -82,24 +83,22 @@ class Traffic:
 class Deployment:
     """One deployment, as the engine reports it.
 
-    ``id``: the deployment's id.
-    ``progress``: its status.
-    ``stages``: in their order.
-    ``traffic``: ``None`` if it is not known.
+    ``stages``: the lifecycle stages, in order.
+    ``traffic``: the split between blue and green, if it's known.
     ``ended_by``: what ended it, if it did not succeed.
     ``message``: the engine's explanation.
     ``undone_by``: the id of the deployment that rolls this one back.
     ``undoes``: the id of the deployment that this one rolls back.
     ``revision``: the number of the task definition, if it is known.
     ``ignores_alarms``: no alarm stops it, as its request asked for.
-    ``irreversible``: the old version cannot read what the new one stores (``way_back``). The engine
+    ``irreversible``: the old version cannot read what the new one stores. The engine
     does not watch the alarms of such a deployment; we do.
-    ``approve``: where it waits for an approval (``approval``).
+    ``approve``: the names of the points at which it waits for an approval.
     ``creates_service``: the service is new, so there is no blue.
     ``unstoppable``: it runs, blue is stopping, and the engine refuses to stop it.
     ``replaced_by``: the id of the deployment that took its place before it had ended. Then nobody
     rolls it back.
-    ``unread``: the words of its mark that this version does not know.
+    ``unread``: the options in its metadata that this release doesn't recognize.
     ``ignored_alarm_ids``: hashes of the alarm names that the request overrides.
     ``allows_degraded``: the old nodes need only a quorum, as its request asked for.
     """
@@ -129,8 +128,8 @@ class Deployment:
 
     def stage(self, name: str) -> StageStatus:
         """The status of one stage. A stage that the engine does not list is pending."""
-        found = (stage.status for stage in self.stages if stage.name == name)
-        return next(found, StageStatus.PENDING)
+        statuses = (stage.status for stage in self.stages if stage.name == name)
+        return next(statuses, StageStatus.PENDING)
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,7 +153,8 @@ class HookResult:
 
     @property
     def refused(self) -> bool:
-        """Whether this result is a reason to stop the deployment."""
+        """Whether this result is a reason to stop the deployment, and not just an effect of a
+        stop."""
         return not self.passed and not self.consequence
 
 
@@ -195,29 +195,33 @@ class Alarm:
 
 
 def at_step(green: float) -> dict[str, Any]:
-    """Build the evidence for a result at this share of the traffic on green, in percent."""
-    return {_PERCENT: green} if green else {}
+    """Build the evidence entry that ties a hook result to green's percentage of traffic, if any."""
+    return {_GREEN_PERCENT_KEY: green} if green else {}
 
 
-def given_at(answer: HookResult, green: float) -> bool:
-    """Whether the result was returned at this share of the traffic."""
-    return answer.evidence.get(_PERCENT) == green
+def given_at(result: HookResult, green: float) -> bool:
+    """Whether the hook result was recorded while green had this percentage of the traffic."""
+    return result.evidence.get(_GREEN_PERCENT_KEY) == green
 
 
-def answers_that_count(answers: Iterable[HookResult]) -> tuple[HookResult, ...]:
-    """Select one result for each hook from ``answers``, which are oldest first.
+def answers_that_count(results: Iterable[HookResult]) -> tuple[HookResult, ...]:
+    """Select the result that counts for each hook. ``results`` are ordered oldest first.
 
     The engine takes a hook's first result. But ECS invokes the same hook again before each further
-    traffic step, and then the latest step's result counts. A failure is final, and it replaces an
-    unsent pass.
+    traffic step, and then the latest step's result counts. A failure is final, and also replaces a
+    pass that hasn't been sent to ECS yet.
     """
-    found: dict[str, HookResult] = {}
-    for answer in answers:
-        known = found.get(answer.name)
-        withdrawn = known is not None and UNSENT in known.evidence and not answer.passed
-        if known is None or withdrawn or (known.passed and _PERCENT in answer.evidence):
-            found[answer.name] = answer
-    return tuple(found.values())
+    effective: dict[str, HookResult] = {}
+    for result in results:
+        earlier = effective.get(result.name)
+        withdrawn = earlier is not None and UNSENT in earlier.evidence and not result.passed
+        if (
+            earlier is None
+            or withdrawn
+            or (earlier.passed and _GREEN_PERCENT_KEY in result.evidence)
+        ):
+            effective[result.name] = result
+    return tuple(effective.values())
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,8 +238,8 @@ class TrafficStep:
 
 def linear(percent: int, interval: int) -> tuple[TrafficStep, ...]:
     """Return the steps that add ``percent`` every ``interval`` minutes, the first at once."""
-    at = range(-(-100 // percent))
-    return tuple(TrafficStep(min(100, percent * (n + 1)), interval * n) for n in at)
+    indexes = range(-(-100 // percent))
+    return tuple(TrafficStep(min(100, percent * (n + 1)), interval * n) for n in indexes)
 
 
 def canary(percent: int, interval: int) -> tuple[TrafficStep, ...]:
@@ -248,17 +252,18 @@ def at_once() -> tuple[TrafficStep, ...]:
     return (TrafficStep(100, 0),)
 
 
-def overtaken(deployment: Deployment, another: str) -> str:
-    """Explain why a deployment may no longer change votes and locks; empty if it still may.
+def overtaken(deployment: Deployment, other_deployment: str) -> str:
+    """Explain why a deployment may no longer change votes and locks, or return an empty string.
 
-    It may while it runs, and after a failure or a stop until the votes are back with blue. It may
-    not after a success, or once ``another`` deployment (not its own rollback) is in progress.
+    A deployment has control while it runs, and after a failure or a stop until the votes are back
+    with blue. It loses control when it succeeds, or if it has ended and ``other_deployment`` (an
+    ID, never that of its own rollback) is in progress.
     """
     if deployment.progress is DeploymentStatus.RUNNING:
         return ""
-    if another:
+    if other_deployment:
         return (
-            f"Deployment {another} is in progress and has taken over control of the voters and "
+            f"Deployment {other_deployment} is in progress and has taken over control of the voters and "
             "their locks."
         )
     if deployment.progress is DeploymentStatus.SUCCEEDED:

@@ -40,23 +40,23 @@ class Suspension:
         """The value of the tag: ``before:is``, with a letter each for in, out and scheduled."""
         return _BEFORE + "".join(letter for letter, name in _LETTERS.items() if name in self.before)
 
-    def after(self, now: frozenset[str]) -> frozenset[str]:
-        """Return what stays suspended after the deployment: what was suspended before it, unless
-        somebody has resumed that since. ``now``: what is suspended now."""
-        return self.before & now
+    def after(self, suspended_now: frozenset[str]) -> frozenset[str]:
+        """Return the parts of auto scaling to leave suspended after the deployment: those that were
+        suspended before it, and that nobody has resumed since."""
+        return self.before & suspended_now
 
 
 def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
     """Parse the records among a target's tags, by deployment. Malformed ones are skipped."""
-    found = {}
+    suspensions = {}
     for key, text in tags.items():
         deployment, fields = key.removeprefix(TAG), read_fields(text, before="[ios]*")
         if key.startswith(TAG) and fields:
             before = frozenset(_LETTERS[letter] for letter in fields["before"])
-            found[deployment] = Suspension(deployment, before)
-    return found
+            suspensions[deployment] = Suspension(deployment, before)
+    return suspensions
 
 
 def suspended(state: Mapping[str, object]) -> frozenset[str]:
-    """The parts of a ``SuspendedState`` that are suspended. A part that is missing is not."""
+    """Return the names of the flags that are set in a ``SuspendedState``."""
     return frozenset(name for name in SUSPENSIONS if state.get(name))

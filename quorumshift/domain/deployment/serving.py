@@ -1,7 +1,7 @@
-"""Determines which revision serves the users, and which one served before it.
+"""Determines which revision is serving traffic, and which revision served before it.
 
-The previous revision is not simply the previous number: that one may never have served, or may have
-been rolled back.
+The previous revision isn't simply the previous number, which may never have served or may have been
+rolled back. It's found in ``history``, the successful deployments, newest first.
 """
 
 from __future__ import annotations
@@ -45,14 +45,15 @@ class Routing:
 
 
 def merge_groups(routings: Sequence[Routing]) -> tuple[ForwardedGroup, ...]:
-    """Return the target groups of all routes, as if each route received the same traffic."""
-    totals = [sum(one.weight for one in routing.groups.values()) or 1 for routing in routings]
+    """Sum each target group's weight over all routes, as if every route received equal traffic. The
+    routes are first scaled to a common total, which keeps the weights whole numbers."""
+    totals = [sum(group.weight for group in routing.groups.values()) or 1 for routing in routings]
     merged: dict[str, ForwardedGroup] = {}
     for routing, total in zip(routings, totals, strict=True):
         scale = math.lcm(*totals) // total
         for arn, group in routing.groups.items():
-            earlier = merged[arn].weight if arn in merged else 0
-            merged[arn] = replace(group, weight=earlier + group.weight * scale)
+            weight_so_far = merged[arn].weight if arn in merged else 0
+            merged[arn] = replace(group, weight=weight_so_far + group.weight * scale)
     return tuple(merged.values())
 
 
@@ -65,50 +66,56 @@ class Serving:
     revision: str = ""
 
 
-def who_serves(led: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) -> Serving:
-    """Determine which revision serves. ``revisions``: the address of each task → the ARN of its
-    revision. Groups with weight 0 do not count."""
-    used = [one for one in led if one.weight > 0]
+def who_serves(groups: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) -> Serving:
+    """Determine which revision the listener's target groups send traffic to, ignoring groups with
+    weight 0. ``revisions`` maps each task's address to its revision's ARN."""
+    used = [group for group in groups if group.weight > 0]
     if not used:
         return Serving(
             "no traffic is being served: the production listener does not forward to any target "
             "group"
         )
-    empty = [one.group for one in used if not one.healthy]
+    empty = [group.group for group in used if not group.healthy]
     if empty:
-        whole = len(empty) == len(used)
-        share = 100 * sum(one.weight for one in used if not one.healthy)
-        share //= sum(one.weight for one in used)
-        who = "no traffic is being served" if whole else f"{share}% of traffic is not being served"
+        all_empty = len(empty) == len(used)
+        share = 100 * sum(group.weight for group in used if not group.healthy)
+        share //= sum(group.weight for group in used)
+        impact = (
+            "no traffic is being served"
+            if all_empty
+            else f"{share}% of traffic is not being served"
+        )
         return Serving(
-            f"{who}: the production listener forwards to {' and '.join(empty)}, which has no "
+            f"{impact}: the production listener forwards to {' and '.join(empty)}, which has no "
             "healthy targets"
         )
     counts: dict[str, int] = {}
-    for one in used:
-        for address in one.healthy:
+    for group in used:
+        for address in group.healthy:
             name = arn_suffix(revisions.get(address, "")) or "a target outside this service"
             counts[name] = counts.get(name, 0) + 1
     if len(counts) == 1:
         ((name, count),) = counts.items()
-        known = name if ":" in name else ""
-        return Serving(f"{name} is serving all traffic ({_targets(count)})", known)
-    shares = " and ".join(f"{name} ({_targets(count)})" for name, count in sorted(counts.items()))
+        revision = name if ":" in name else ""
+        return Serving(f"{name} is serving all traffic ({_format_target_count(count)})", revision)
+    shares = " and ".join(
+        f"{name} ({_format_target_count(count)})" for name, count in sorted(counts.items())
+    )
     return Serving(f"traffic is split between {shares}")
 
 
-def _targets(count: int) -> str:
+def _format_target_count(count: int) -> str:
     return f"{count} healthy target{'' if count == 1 else 's'}"
 
 
 @dataclass(frozen=True, slots=True)
 class Deployed:
-    """A deployment that succeeded.
+    """An entry in the deployment history.
 
-    ``revision``: the number that it deployed.
-    ``over``: the number that served before, if it is known.
-    ``irreversible``: the revision that served before cannot read what is stored since.
-    ``was``: the digest that served before, if that revision names its image by a tag.
+    ``revision``: the number of the revision that was deployed.
+    ``previous_revision``: the number of the revision that served before, if it's known.
+    ``irreversible``: the previous revision can't read the data that has been stored since.
+    ``previous_digest``: the digest that served before, if that revision names its image by a tag.
     """
 
     revision: int
@@ -117,55 +124,60 @@ class Deployed:
     was: str = ""
 
 
-def previous(serving: int, deployed: Iterable[Deployed], digest: str = "") -> int | None:
-    """The number of the previous revision, or ``None`` if it is not known. ``deployed``: newest
-    first. ``digest``: what serves, if the live revision names a tag.
+def previous(serving: int, history: Iterable[Deployed], digest: str = "") -> int | None:
+    """Return the number of the revision that served before ``serving``, or ``None`` if unknown.
 
-    The live revision may have been deployed many times in a row. The answer is what it replaced the
-    first time, or the live revision itself if its tag named another image in one of them.
+    Redeployments of the serving revision are skipped. But if one of them changed the image because
+    the revision's tag had moved, the result is ``serving`` itself. ``digest`` is the running
+    image's digest, if the revision uses a tag.
     """
-    for one in deployed:
-        if one.revision != serving:
-            return one.revision
-        if one.over not in (None, serving):
-            return one.over
-        if digest and one.was not in ("", digest):
+    for deployment in history:
+        if deployment.revision != serving:
+            return deployment.revision
+        if deployment.over not in (None, serving):
+            return deployment.over
+        if digest and deployment.was not in ("", digest):
             return serving
     return None
 
 
-def served(target: int, deployed: Iterable[Deployed]) -> str:
-    """Return the digest that an earlier revision last ran; empty if it is unknown."""
-    for one in deployed:
-        if one.revision == target:  # it was replaced outside quorumshift
+def served(target: int, history: Iterable[Deployed]) -> str:
+    """Return the digest that revision ``target`` was running when it was last replaced, or an empty
+    string if that's unknown."""
+    for deployment in history:
+        if deployment.revision == target:  # it was replaced outside quorumshift
             break
-        if one.over == target:
-            return one.was
+        if deployment.over == target:
+            return deployment.was
     return ""
 
 
-def before_tag_moved(serving: int, deployed: Iterable[Deployed], digest: str) -> Deployed | None:
-    """Find the deployment that changed the live revision's image to ``digest``. It counts as
-    irreversible if a later deployment is."""
+def before_tag_moved(serving: int, history: Iterable[Deployed], digest: str) -> Deployed | None:
+    """Find the redeployment of revision ``serving`` that changed its image to ``digest``, because
+    the tag had moved. The result is marked irreversible if any later redeployment was."""
     irreversible = False
-    for one in deployed:
-        if (one.revision, one.over) != (serving, serving):
+    for deployment in history:
+        if (deployment.revision, deployment.over) != (serving, serving):
             break
-        irreversible |= one.irreversible
-        if digest and one.was not in ("", digest):
-            return replace(one, irreversible=irreversible)
+        irreversible |= deployment.irreversible
+        if digest and deployment.was not in ("", digest):
+            return replace(deployment, irreversible=irreversible)
     return None
 
 
-def overstepped(target: int, deployed: Iterable[Deployed]) -> int | None:
-    """Find the revision whose irreversible deployment lies between ``target`` and now, if any.
+def overstepped(target: int, history: Iterable[Deployed]) -> int | None:
+    """Return the revision whose irreversible deployment rules out a return to ``target``, if any.
 
-    ``deployed``: newest first. A revision that has served since then can read the data, and so can
-    one that was registered later.
+    ``target`` can read the new data if it has served since that deployment. So can a revision that
+    was registered later, unless it's the one that the deployment replaced.
     """
-    for one in deployed:
-        if one.revision == target:
+    for deployment in history:
+        if deployment.revision == target:
             return None
-        if one.irreversible:
-            return one.revision if target < one.revision or target == one.over else None
+        if deployment.irreversible:
+            return (
+                deployment.revision
+                if target < deployment.revision or target == deployment.over
+                else None
+            )
     return None

@@ -77,10 +77,10 @@ def build_step_definition(
     """
     definition = copy.deepcopy(dict(revision))
     family = definition["family"] = name_step_family(revision["family"])
-    containers = {one["name"]: one for one in definition["containerDefinitions"]}
+    containers = {entry["name"]: entry for entry in definition["containerDefinitions"]}
     needed = _find_needed_containers(containers, container)
     definition["containerDefinitions"] = [containers[name] for name in needed]
-    _replace_server(containers[container], command, family)
+    _replace_server_with_command(containers[container], command, family)
     for name in needed[1:]:
         _prepare_sidecar(containers[name], raft_ports)
     if definition.get("proxyConfiguration", {}).get("containerName") not in needed:
@@ -95,15 +95,20 @@ def _find_needed_containers(containers: Mapping[str, Any], main: str) -> list[st
     needed = [main]
     for name in needed:
         container = containers[name]
-        others = [one["containerName"] for one in container.get("dependsOn", ())]
-        others += [one["sourceContainer"] for one in container.get("volumesFrom", ())]
+        others = [dependency["containerName"] for dependency in container.get("dependsOn", ())]
+        others += [volume["sourceContainer"] for volume in container.get("volumesFrom", ())]
         if container.get("logConfiguration", {}).get("logDriver") == "awsfirelens":
-            others += [one for one in containers if "firelensConfiguration" in containers[one]]
+            others += [
+                other for other in containers if "firelensConfiguration" in containers[other]
+            ]
         needed.extend(other for other in dict.fromkeys(others) if other not in needed)
     return needed
 
 
-def _replace_server(container: dict[str, Any], command: Sequence[str], family: str) -> None:
+def _replace_server_with_command(
+    container: dict[str, Any], command: Sequence[str], family: str
+) -> None:
+    """Edit the server's container in place, so that it runs ``command`` once and maps no ports."""
     program, *arguments = command
     container.update(entryPoint=[program], command=arguments, essential=True, portMappings=[])
     container.pop("healthCheck", None)
@@ -115,6 +120,7 @@ def _replace_server(container: dict[str, Any], command: Sequence[str], family: s
 
 
 def _prepare_sidecar(sidecar: dict[str, Any], raft_ports: Collection[int]) -> None:
+    """Make a sidecar non-essential. Raises ``ValueError`` if it listens on a Raft port."""
     for mapping in sidecar.get("portMappings", ()):
         if (port := mapping.get("containerPort")) in raft_ports:
             raise ValueError(

@@ -12,15 +12,12 @@ CONTINUE = "Continue"
 """The name of the hook result that records a preemption."""
 
 
-def build_preemption_record(execution: str, who: str, what: str) -> HookResult:
-    """Build the record of a preemption, for the evidence of the preempted deployment.
-
-    ``execution``: the name of the preempting execution. ``who``: its initiator, or empty. ``what``:
-    what it deploys.
-    """
-    by = f" of {who}" if who else ""
-    reason = f"the execution {execution}{by} deploys {what} instead"
-    return HookResult(CONTINUE, False, reason, {"execution": execution})
+def build_preemption_record(execution_name: str, initiator: str, new_version: str) -> HookResult:
+    """Build the hook result that tells a preempted deployment which execution replaced it.
+    ``initiator`` may be empty."""
+    of_initiator = f" of {initiator}" if initiator else ""
+    reason = f"the execution {execution_name}{of_initiator} deploys {new_version} instead"
+    return HookResult(CONTINUE, False, reason, {"execution": execution_name})
 
 
 DEGRADED_ROLLBACK = HookResult(
@@ -30,8 +27,8 @@ DEGRADED_ROLLBACK = HookResult(
 
 STOP = "Stop"
 """The name of the hook result that records a ``quorumshift stop``."""
-_EARLY = " before a deployment existed"
-_CAUSE = re.compile(f"stopped by (?!hand \\()(.+?){_EARLY}(?:: (.*))?")
+_BEFORE_DEPLOYMENT = " before a deployment existed"
+_CAUSE = re.compile(f"stopped by (?!hand \\()(.+?){_BEFORE_DEPLOYMENT}(?:: (.*))?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,26 +43,28 @@ class StopRequest:
     reason: str = ""
 
     def text(self, when: str = "") -> str:
-        """Render it like ``stopped by ada: the menu is empty``."""
+        """Return text such as ``stopped by ada: the menu is empty``, with ``when`` after the
+        name."""
         return f"stopped by {self.by}{when}{self.reason and f': {self.reason}'}"
 
     @property
     def cause(self) -> str:
         """The cause of an execution that is stopped before it has a deployment."""
-        return self.text(_EARLY)
+        return self.text(_BEFORE_DEPLOYMENT)
 
     @property
     def record(self) -> HookResult:
-        """The entry for the evidence log. It counts as passed, so that it stops nothing by itself
-        if the engine refuses the operator's stop."""
+        """The entry for the evidence log. It's marked as a ``consequence``, so that a poll doesn't
+        treat it as a failed check if the engine refuses the operator's stop."""
         evidence = {"by": self.by, "comment": self.reason}
         return HookResult(STOP, False, self.text(), evidence, consequence=True)
 
 
 def find_stop(checks: Iterable[HookResult], cause: str = "") -> StopRequest | None:
-    """Return the request that these results or this cause of an execution record."""
+    """Find who ran ``quorumshift stop``, in the hook results or else in an execution's
+    ``cause``."""
     for check in checks:
         if check.name == STOP and check.evidence.get("by"):
             return StopRequest(str(check.evidence["by"]), str(check.evidence.get("comment") or ""))
-    found = _CAUSE.fullmatch(cause)
-    return StopRequest(found[1], found[2] or "") if found else None
+    match = _CAUSE.fullmatch(cause)
+    return StopRequest(match[1], match[2] or "") if match else None

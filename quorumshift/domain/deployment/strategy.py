@@ -31,8 +31,8 @@ SHIFT = "PRODUCTION_TRAFFIC_SHIFT"
 """The stage in which production traffic shifts, in one step or in several."""
 BAKE_TIME = "BAKE_TIME"
 """The stage in which green serves all traffic, and blue still runs."""
-_OVER = (BAKE_TIME, CLEAN_UP)
-_NAMES = {
+_FINAL_STAGES = (BAKE_TIME, CLEAN_UP)
+_STAGE_NAMES = {
     "PRE_SCALE_UP": "BeforeInstall",
     "SCALE_UP": "Install",
     "POST_SCALE_UP": "AfterInstall",
@@ -42,8 +42,8 @@ _NAMES = {
     SHIFT: "AllowTraffic",
     "POST_PRODUCTION_TRAFFIC_SHIFT": "AfterAllowTraffic",
 }
-"""ECS's stage → ours, in their order."""
-STAGES = tuple(_NAMES.values())
+"""Maps ECS's stages, in order, to the CodeDeploy names that we use for both engines."""
+STAGES = tuple(_STAGE_NAMES.values())
 """The stages of a deployment with any engine, in order."""
 VOTE_RETURN_STAGES = (RECONCILE, TEST_SHIFT)
 """The stages at which votes may have to return to blue before tasks stop.
@@ -65,49 +65,51 @@ class StagesOfHook:
 
 
 def stages_of_hooks(last_minutes: int = DAY_MINUTES) -> tuple[StagesOfHook, ...]:
-    """Return the stages of every hook. The last hook watches green for the configured time, and is
-    also invoked before tasks stop in a rollback."""
-    *checks, last = HOOKS
+    """Return the ECS stages and the timeout of every hook. The last hook, whose timeout is
+    ``last_minutes``, watches green and is also invoked before tasks stop in a rollback."""
+    *check_hooks, last_hook = HOOKS
     return (
-        *(StagesOfHook(hook, (stage_of_hook(hook),), HOOK_MINUTES) for hook in checks),
-        StagesOfHook(last, (stage_of_hook(last), *VOTE_RETURN_STAGES), last_minutes),
+        *(StagesOfHook(hook, (stage_of_hook(hook),), HOOK_MINUTES) for hook in check_hooks),
+        StagesOfHook(last_hook, (stage_of_hook(last_hook), *VOTE_RETURN_STAGES), last_minutes),
     )
 
 
 def stage_of_hook(hook: str) -> str:
-    """The stage at which ECS calls a hook of ours."""
-    return next(stage for stage, name in _NAMES.items() if name == hook)
+    """Return the ECS stage at which this hook is invoked."""
+    return next(stage for stage, name in _STAGE_NAMES.items() if name == hook)
 
 
 def stages_at(stage: str) -> tuple[DeploymentStage, ...]:
-    """The status of each stage when ECS is at ``stage``; empty: it has not begun. A stage that we
-    do not know stands alone."""
-    if stage and stage not in (*_NAMES, *_OVER, RECONCILE):
+    """Infer the status of every stage from ECS's current ``stage``, which is empty before the
+    deployment begins. An unrecognized stage is returned on its own, as running."""
+    if stage and stage not in (*_STAGE_NAMES, *_FINAL_STAGES, RECONCILE):
         return (DeploymentStage(stage, StageStatus.RUNNING),)
-    done = stage in _OVER
-    before = stage in _NAMES
-    found = []
-    for each, name in _NAMES.items():
-        if each == stage:
-            before = False
-            found.append(DeploymentStage(name, StageStatus.RUNNING))
+    all_done = stage in _FINAL_STAGES
+    is_earlier = stage in _STAGE_NAMES
+    stages = []
+    for ecs_stage, name in _STAGE_NAMES.items():
+        if ecs_stage == stage:
+            is_earlier = False
+            stages.append(DeploymentStage(name, StageStatus.RUNNING))
         else:
-            over = done or before
-            found.append(DeploymentStage(name, StageStatus.DONE if over else StageStatus.PENDING))
-    return tuple(found)
+            is_done = all_done or is_earlier
+            stages.append(
+                DeploymentStage(name, StageStatus.DONE if is_done else StageStatus.PENDING)
+            )
+    return tuple(stages)
 
 
 BLUE_GREEN, LINEAR, CANARY = "BLUE_GREEN", "LINEAR", "CANARY"
 """The names of the strategies in ECS's API."""
-_NAMED = re.compile(r"(linear|canary):([1-9][0-9]{0,2})%/([0-9]{1,4})m")
-_OF_CODEDEPLOY = re.compile(
+_STRATEGY_NAME = re.compile(r"(linear|canary):([1-9][0-9]{0,2})%/([0-9]{1,4})m")
+_CODEDEPLOY_NAME = re.compile(
     r"CodeDeployDefault\.ECS(?:(AllAtOnce)|(Linear)(\d+)PercentEvery(\d+)Minutes|"
     r"(Canary)(\d+)Percent(\d+)Minutes)"
 )
 _LIKE_STEPS = re.compile(r"(?ai)(linear|canary)\D*(\d+)\D+?(?:(\d+)[-_]?m|minute)")
 _LIKE_AT_ONCE = re.compile(r"(?i)all.?at.?once|blue.?green")
-_LEAST_PERCENT = {LINEAR: 3, CANARY: 1}
-_MOST_MINUTES = 1440
+_MIN_STEP_PERCENT = {LINEAR: 3, CANARY: 1}
+_MAX_STEP_MINUTES = 1440
 _EXAMPLES = "use a value such as blue-green, linear:10%/1m or canary:10%/5m"
 
 
@@ -142,49 +144,55 @@ class Strategy:
         return self.steps[-1].minute
 
     def settings(self, bake_minutes: int = 0) -> dict[str, Any]:
-        """The strategy's part of a service's ``deploymentConfiguration`` (Amazon ECS API Reference,
-        DeploymentConfiguration).
+        """Build the strategy's part of a service's ``deploymentConfiguration`` (Amazon ECS API
+        Reference, DeploymentConfiguration).
 
-        ``bake_minutes``: how long blue stays after the last hook has confirmed. That hook has
-        watched green for as long as the configuration says, and the votes moved after that.
+        ``bake_minutes`` is how long blue keeps running after the last hook has passed. By then,
+        that hook has already watched green for the configured time, and the votes have moved.
         """
-        found: dict[str, Any] = {"strategy": self.kind, "bakeTimeInMinutes": bake_minutes}
+        configuration: dict[str, Any] = {"strategy": self.kind, "bakeTimeInMinutes": bake_minutes}
         share, pause = float(self.percent), self.minutes
         if self.kind == LINEAR:
-            found["linearConfiguration"] = {"stepPercent": share, "stepBakeTimeInMinutes": pause}
+            configuration["linearConfiguration"] = {
+                "stepPercent": share,
+                "stepBakeTimeInMinutes": pause,
+            }
         if self.kind == CANARY:
-            found["canaryConfiguration"] = {
+            configuration["canaryConfiguration"] = {
                 "canaryPercent": share,
                 "canaryBakeTimeInMinutes": pause,
             }
-        return found
+        return configuration
 
 
 def minutes_in_all(config: str) -> int:
-    """How long it takes until green has all users; 0 for a configuration that only CodeDeploy
-    knows."""
+    """Return how long the named strategy takes to shift all traffic, or 0 if the name can't be
+    parsed, as with a custom CodeDeploy configuration."""
     try:
         return parse_strategy(config).minutes_in_all
     except ValueError:
         return 0
 
 
-def strategy_of(has: Mapping[str, Any]) -> tuple[str, float]:
-    """The name of the strategy in a service's ``deploymentConfiguration``, or empty if it is
-    rolling; and its percentage if that had to be rounded, or else 0. The defaults are those of
-    the Amazon ECS API Reference, LinearConfiguration and CanaryConfiguration."""
-    kind = str(has.get("strategy"))
-    if kind not in _LEAST_PERCENT:
+def strategy_of(configuration: Mapping[str, Any]) -> tuple[str, float]:
+    """Return the strategy name for a service's ``deploymentConfiguration``, and the original
+    percentage if the name had to round it (otherwise 0). A rolling service's name is empty.
+
+    The defaults are from the Amazon ECS API Reference, LinearConfiguration and CanaryConfiguration.
+    """
+    kind = str(configuration.get("strategy"))
+    if kind not in _MIN_STEP_PERCENT:
         return "blue-green" if kind == BLUE_GREEN else "", 0
-    given = has.get(f"{kind.lower()}Configuration") or {}
-    word, percent, minutes = ("step", 10, 6) if kind == LINEAR else ("canary", 5, 10)
-    percent = given.get(f"{word}Percent", percent)
-    name = _nearest(kind, int(percent), given.get(f"{word}BakeTimeInMinutes", minutes))
+    options = configuration.get(f"{kind.lower()}Configuration") or {}
+    prefix, percent, minutes = ("step", 10, 6) if kind == LINEAR else ("canary", 5, 10)
+    percent = options.get(f"{prefix}Percent", percent)
+    name = _format_nearest_strategy(
+        kind, int(percent), options.get(f"{prefix}BakeTimeInMinutes", minutes)
+    )
     return name, percent if percent % 1 else 0
 
 
 def risk_of_baking(minutes: int) -> str:
-    """Return the warning about ECS's bake time."""
     return (
         f"The blue tasks keep running for {minutes} min after the handover (bake_minutes). A "
         "rollback during that time has to move the votes back to blue, which is slower and depends "
@@ -193,35 +201,36 @@ def risk_of_baking(minutes: int) -> str:
 
 
 def parse_strategy(text: str) -> Strategy:
-    """The strategy with this name. Raises ``ValueError`` that says what to write."""
-    named = _OF_CODEDEPLOY.fullmatch(text)
-    if text == "blue-green" or (named and named[1]):
+    """Parse one of our strategy names, or the name of a predefined CodeDeploy configuration. Raises
+    ``ValueError`` with a suggestion if ECS doesn't support the strategy."""
+    predefined = _CODEDEPLOY_NAME.fullmatch(text)
+    if text == "blue-green" or (predefined and predefined[1]):
         return Strategy(BLUE_GREEN, 100, 0)
-    if named:
-        kind, percent, minutes = (part for part in named.groups() if part)
-    elif own := _NAMED.fullmatch(text):
-        kind, percent, minutes = own.groups()
+    if predefined:
+        kind, percent, minutes = (part for part in predefined.groups() if part)
+    elif match := _STRATEGY_NAME.fullmatch(text):
+        kind, percent, minutes = match.groups()
     else:
-        raise ValueError(f"ECS does not support this strategy; {_advice(text)}")
+        raise ValueError(f"ECS does not support this strategy; {_suggest_strategy(text)}")
     kind = kind.upper()
-    nearest = f"the closest supported value is {_nearest(kind, int(percent), int(minutes))}"
-    if not _LEAST_PERCENT[kind] <= int(percent) <= 100:
+    nearest = f"the closest supported value is {_format_nearest_strategy(kind, int(percent), int(minutes))}"
+    if not _MIN_STEP_PERCENT[kind] <= int(percent) <= 100:
         raise ValueError(
-            f"each step must shift {_LEAST_PERCENT[kind]}% to 100% of traffic, not {percent}%; "
+            f"each step must shift {_MIN_STEP_PERCENT[kind]}% to 100% of traffic, not {percent}%; "
             f"{nearest}"
         )
-    if int(minutes) > _MOST_MINUTES:
+    if int(minutes) > _MAX_STEP_MINUTES:
         raise ValueError(
-            f"each step can last at most {_MOST_MINUTES:,} minutes, not {int(minutes):,}; {nearest}"
+            f"each step can last at most {_MAX_STEP_MINUTES:,} minutes, not {int(minutes):,}; {nearest}"
         )
     return Strategy(kind, int(percent), int(minutes))
 
 
-def _advice(name: str) -> str:
-    """Suggest a strategy in place of a CodeDeploy configuration. A custom one need not do what its
-    name says, so it is never translated."""
-    if found := _LIKE_STEPS.search(name):
-        nearest = _nearest(found[1].upper(), int(found[2]), int(found[3] or 1))
+def _suggest_strategy(name: str) -> str:
+    """Suggest a supported strategy that resembles an unrecognized name. It's only a suggestion,
+    because a custom CodeDeploy configuration may not do what its name says."""
+    if match := _LIKE_STEPS.search(name):
+        nearest = _format_nearest_strategy(match[1].upper(), int(match[2]), int(match[3] or 1))
     elif _LIKE_AT_ONCE.search(name):
         nearest = "blue-green"
     else:
@@ -232,6 +241,7 @@ def _advice(name: str) -> str:
     return f"based on the name, the closest supported value is {nearest}"
 
 
-def _nearest(kind: str, percent: int, minutes: int) -> str:
-    percent = min(max(percent, _LEAST_PERCENT[kind]), 100)
-    return f"{kind.lower()}:{percent}%/{min(minutes, _MOST_MINUTES)}m"
+def _format_nearest_strategy(kind: str, percent: int, minutes: int) -> str:
+    """Format a strategy name, clamping the percentage and the minutes to ECS's limits."""
+    percent = min(max(percent, _MIN_STEP_PERCENT[kind]), 100)
+    return f"{kind.lower()}:{percent}%/{min(minutes, _MAX_STEP_MINUTES)}m"

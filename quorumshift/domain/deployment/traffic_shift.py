@@ -20,7 +20,8 @@ CHECK_RULES = (
 
 
 def find_unshifted_traffic(routings: Sequence[Routing], green: Collection[str]) -> str:
-    """Return why the handover must not start, or "". ``green``: the ARNs of its target groups."""
+    """Explain why production traffic may not all be on green, which blocks the handover. Returns an
+    empty string if every route forwards only to the ``green`` target groups (ARNs)."""
     if not green:
         return f"{UNSHIFTED}: ECS doesn't list a target group for the green tasks"
     if not routings:
@@ -28,9 +29,9 @@ def find_unshifted_traffic(routings: Sequence[Routing], green: Collection[str]) 
     problems = []
     for routing in routings:
         used = {arn: group.group for arn, group in routing.groups.items() if group.weight}
-        others = [name for arn, name in used.items() if arn not in green]
-        if others:
-            problems.append(f"{routing.arn} forwards to {and_list(others)}")
+        not_green = [name for arn, name in used.items() if arn not in green]
+        if not_green:
+            problems.append(f"{routing.arn} forwards to {and_list(not_green)}")
         elif not used:
             problems.append(f"{routing.arn} doesn't forward to any target group")
     return f"{UNSHIFTED}: {'; '.join(problems)}" if problems else ""

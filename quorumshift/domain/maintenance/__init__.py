@@ -1,5 +1,5 @@
-"""Decides when the nodes that AWS is going to stop are replaced.
+"""Decides when to replace the nodes that AWS is going to stop.
 
-``notices`` reads AWS's announcements. ``plan`` finds the voters that are due, and whether their
-service is deployed again now. That deployment replaces the nodes by the same rules as any other.
+``notices`` parses AWS's announcements. ``plan`` finds the affected (*due*) voters, and decides
+whether to redeploy their service now. That deployment follows the same rules as any other.
 """

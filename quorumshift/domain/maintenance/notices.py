@@ -1,8 +1,8 @@
-"""Reads the notices with which AWS Health announces the retirement of Fargate tasks.
+"""Parses the AWS Health notices that announce the retirement of Fargate tasks.
 
-No API repeats a notice without a support plan, so it is stored. The guide's sample and its text
-differ on which field names services and which names tasks (ECS Developer Guide, "Prepare for AWS
-Fargate task retirement"). So every form is accepted in both.
+Notices are stored, because fetching one again requires a support plan. AWS's sample and its text
+disagree on which field lists services and which lists tasks (ECS Developer Guide, "Prepare for AWS
+Fargate task retirement"), so every form is accepted in both fields.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ HEALTH, RETIREMENT = "aws.health", "AWS_ECS_TASK_PATCHING_RETIREMENT"
 INSTANCE_CHANGED, DRAINING = "ECS Container Instance State Change", "DRAINING"
 """The ``detail-type`` of an instance's event, and the status of one that is drained."""
 NOTICES, MOST_NOTICES = "notices", 200
-"""The name of their journal, and how many it must keep."""
+"""The name of the journal that stores the notices, and how many it must keep."""
 KEPT_SECONDS = 60 * 86_400
-"""For so long a notice counts. AWS announces a retirement 14 days ahead at most."""
+"""How long a notice stays relevant. AWS announces a retirement at most 14 days ahead."""
 _CLUSTER = re.compile(r"arn:[^/|]*:cluster/[^/|]*")
 _TASK_ID = re.compile(r"[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
@@ -32,14 +32,15 @@ class Retirement:
     """The part of one notice that may concern the cluster. Times are epoch seconds."""
 
     at: float
-    """When it arrived."""
+    """When the notice arrived."""
     deadline: float | None
-    """From when AWS stops the tasks; ``None``: its date could not be read."""
+    """When AWS starts stopping the tasks, or ``None`` if the date couldn't be parsed."""
     services: tuple[str, ...] = ()
     tasks: tuple[str, ...] = ()
-    """Their ids. Some may belong to other services of the ECS cluster."""
+    """The task IDs. Some may belong to other services in the ECS cluster."""
     itemised: tuple[str, ...] = ()
-    """The services of which it names tasks. Their other tasks stay."""
+    """The services for which the notice lists individual tasks. Their other tasks aren't
+    retired."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,51 +53,68 @@ class Home:
     services: Collection[str]
 
 
-def read_retirement(event: Mapping[str, Any], home: Home, now: float) -> Retirement | None:
-    """Return what an event says about these services; ``None``: nothing. Two regions also get the
-    events of the others, and an organization's account those of its members."""
+def read_retirement(event: Mapping[str, Any], location: Home, now: float) -> Retirement | None:
+    """Parse an open retirement notice, or return ``None`` if the event doesn't concern our nodes.
+
+    The origin is checked because two regions also receive the other regions' events, and an
+    organization's account receives its members'. A resource may be an ARN, ``cluster|name``,
+    ``cluster/name`` or a bare name.
+    """
     detail = get_mapping(event, "detail")
     if event.get("source") != HEALTH or detail.get("eventTypeCode") != RETIREMENT:
         return None
-    where = detail.get("eventRegion", home.region), detail.get("affectedAccount", home.account)
-    if where != (home.region, home.account) or detail.get("statusCode") == "closed":
+    origin = (
+        detail.get("eventRegion", location.region),
+        detail.get("affectedAccount", location.account),
+    )
+    if origin != (location.region, location.account) or detail.get("statusCode") == "closed":
         return None
-    entities = (one.get("entityValue") for one in detail.get("affectedEntities") or ())
+    entities = (entity.get("entityValue") for entity in detail.get("affectedEntities") or ())
     names = set()
-    for text in (*(event.get("resources") or ()), *entities):
-        if _CLUSTER.fullmatch(str(text)):  # it may have the name of a service
+    for resource in (*(event.get("resources") or ()), *entities):
+        if _CLUSTER.fullmatch(str(resource)):  # it may have the name of a service
             continue
-        *path, name = re.split(r"[|/]", re.sub(r"arn:[^/|]*/", "", str(text).strip()))
-        if {*path} <= {home.cluster}:  # an older ARN names no cluster
+        *path, name = re.split(r"[|/]", re.sub(r"arn:[^/|]*/", "", str(resource).strip()))
+        if {*path} <= {location.cluster}:  # an older ARN names no cluster
             names.add(name)
-    services = tuple(sorted(names & {*home.services}))
+    services = tuple(sorted(names & {*location.services}))
     tasks = tuple(sorted(filter(_TASK_ID.fullmatch, names)))
     if not (services or tasks):
         return None
-    return Retirement(now, _time(str(detail.get("startTime"))), services, tasks)
+    return Retirement(now, _parse_timestamp(str(detail.get("startTime"))), services, tasks)
 
 
-def _time(text: str) -> float | None:
+def _parse_timestamp(text: str) -> float | None:
+    """Convert an email-style or ISO 8601 date (UTC by default) to epoch seconds, if it's valid."""
     from email.utils import parsedate_to_datetime  # few invocations read a notice
 
     for parse in (parsedate_to_datetime, datetime.fromisoformat):
         try:
-            found = parse(text)
+            moment = parse(text)
         except ValueError:
             continue
-        return found.replace(tzinfo=found.tzinfo or UTC).timestamp()
+        return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
     return None
 
 
 def retirements_of(
     notices: Iterable[Retirement], task: str, service: str, created: float
 ) -> list[Retirement]:
-    """Return the notices that concern a task (its id): those that name it, and those that named its
-    service after it was created. A task that is created later gets the newest platform revision, so
-    of several notices with one date only the first counts for a service."""
-    known = sorted(notices, key=lambda one: one.at, reverse=True)
-    first = {one.deadline: one for one in known if service in one.services}
+    """Return the notices that apply to a task: those that list its ID, and those for its whole
+    service that arrived after the task was ``created``.
+
+    A task created after a notice gets the newest platform revision. So if a service has several
+    notices with the same deadline, only the earliest counts.
+    """
+    newest_first = sorted(notices, key=lambda notice: notice.at, reverse=True)
+    earliest_by_deadline = {
+        notice.deadline: notice for notice in newest_first if service in notice.services
+    }
     return [
-        *(one for one in known if task in one.tasks),
-        *(one for one in first.values() if created < one.at and service not in one.itemised),
+        *(notice for notice in newest_first if task in notice.tasks),
+        *(
+            notice
+            for notice in earliest_by_deadline.values()
+            if created < notice.at and service not in notice.itemised
+        ),
     ]

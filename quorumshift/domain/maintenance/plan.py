@@ -1,5 +1,7 @@
 """Finds the voters that AWS is going to stop, and decides whether to replace them now.
 
+Such a voter is *due*. A *gate* is a rule that postpones the replacement, with an explanation.
+
 With a single service, all the nodes are replaced in one deployment, starting with any on a draining
 instance.
 
@@ -31,15 +33,15 @@ from quorumshift.domain.rules import Gate, ReplacementReason, Rule
 from quorumshift.domain.text import and_list
 
 DUE = "due"
-"""How the name of an execution begins that replaces due nodes. Also a key of its request, and the
-journal of the plans."""
+"""The name prefix of an execution that replaces due nodes. It's also a key in that execution's
+request, and the name of the journal that stores the plans."""
 RECENT_SECONDS = 2 * EVERY_SECONDS
-"""For so long a plan counts. While a node is due, each periodic run stores a new one."""
+"""How long a stored plan is valid. While a node is due, each periodic run stores a new plan."""
 URGENT_SECONDS = 48 * 3600.0
-"""So long before its deadline a node waits for no freeze or approval any more. Managed draining
-waits no longer than that (ECS Developer Guide, "Managed instance draining")."""
+"""This close to its deadline, a node no longer waits for a freeze or an approval. It's also the
+longest that managed draining waits (ECS Developer Guide, "Managed instance draining")."""
 _BACKOFF_SECONDS = {False: 24 * 3600.0, True: 3600.0}
-"""Whether it is urgent → the pause after a replacement that did not succeed."""
+"""The wait after a failed replacement, keyed by whether the next one is urgent."""
 _SPACING_SECONDS = 4 * 3600.0
 """The longest gap between two restarts for a retirement."""
 _RESERVE_SECONDS = 6 * 3600.0
@@ -48,8 +50,11 @@ _RESERVE_SECONDS = 6 * 3600.0
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """A running task (its ARN). ``created``: epoch seconds. ``draining``: its instance is.
-    ``unbalanced``: ECS says that protected tasks keep it from rebalancing the service."""
+    """A running task's ARN, service and creation time (in epoch seconds).
+
+    ``draining``: the task's container instance is being drained.
+    ``unbalanced``: ECS reports that protected tasks keep it from rebalancing the service.
+    """
 
     task: str
     service: str
@@ -71,10 +76,11 @@ class DueVoter:
     due: ReplacementReason
     """Why: ``retiring``, ``draining`` or ``wrong-zone``."""
     deadline: float | None
-    """From when AWS stops it, in epoch seconds; ``None``: at any time, or never."""
+    """The earliest that AWS will stop the task, in epoch seconds. ``None`` means at any time or,
+    for ``wrong-zone``, never."""
 
     def is_urgent(self, now: float) -> bool:
-        """Whether its deadline allows no more waiting."""
+        """Whether AWS may stop the task within ``URGENT_SECONDS``."""
         if self.due is ReplacementReason.WRONG_ZONE:
             return False
         return self.deadline is None or self.deadline - now <= URGENT_SECONDS
@@ -91,14 +97,14 @@ class Circumstances:
     busy: bool = False
     """A deployment or an execution is under way."""
     frozen: str = ""
-    """Why nothing new is deployed now."""
+    """A description of the freeze in effect, or an empty string."""
     needs_approval: bool = False
     failed_at: float | None = None
     """When the last execution ended, if it was to replace due nodes and did not succeed."""
     replaced_at: float | None = None
-    """When the last such execution ended, whatever has run since. Only ``wrong-zone`` waits."""
+    """When the last replacement ended, whatever has run since. It delays only ``wrong-zone``."""
     failing: bool = False
-    """Tasks that have started lately fail."""
+    """Recently started tasks are failing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,217 +114,282 @@ class DuePlan:
     at: float
     """When this was decided, in epoch seconds."""
     nodes: tuple[DueVoter, ...]
-    """In the order of their turns."""
+    """The voters, in the order in which they'll be replaced."""
     rule: Rule | None = None
-    """The rule that holds the first one; ``None``: its service is deployed again now."""
+    """The rule that delays the first node, or ``None`` if its service is being redeployed now."""
     why: str = ""
     """What that rule waits for, as a sentence."""
 
     @property
     def is_urgent(self) -> bool:
-        """Whether a deadline allows no more waiting."""
-        return any(one.is_urgent(self.at) for one in self.nodes)
+        """Whether any node was close to its deadline when the plan was made."""
+        return any(node.is_urgent(self.at) for node in self.nodes)
 
     def description(self, names: Mapping[str, str]) -> dict[str, str]:
-        """Return the keys of a request that say why it is made. ``names``: address → node."""
-        why = replace_addresses_with_names(due_text(self.first), names)
-        return {"description": why[:LONGEST_DESCRIPTION], "initiator": MAINTENANCE}
+        """Return the description and initiator for the request that redeploys the next service.
+        ``names`` maps addresses to node names."""
+        reason = replace_addresses_with_names(due_text(self.first), names)
+        return {"description": reason[:LONGEST_DESCRIPTION], "initiator": MAINTENANCE}
 
     def cause_to_report(self) -> str:
-        """Return the cause under which the wait is reported: once, and daily when it is urgent.
-        Empty: it is not. The cluster may only be restarting a node, so that must be urgent."""
+        """Return the deduplication key for an alert about the delay, or an empty string for no
+        alert.
+
+        The key changes with the rule and the tasks, and daily once the plan is urgent. Waiting for
+        another replacement is never reported. Waiting for the quorum is reported only when urgent,
+        because a node may just be restarting.
+        """
         import hashlib  # only here: it loads OpenSSL, which is slow
 
-        passes = self.rule is Rule.QUORUM_NEEDS_IT and not self.is_urgent
-        if passes or self.rule is Rule.ONE_AT_A_TIME:
+        may_be_temporary = self.rule is Rule.QUORUM_NEEDS_IT and not self.is_urgent
+        if may_be_temporary or self.rule is Rule.ONE_AT_A_TIME:
             return ""
-        about = (sorted(node.task for node in self.nodes), self.is_urgent and self.at // 86_400)
-        return f"due-{self.rule}-{hashlib.sha256(str(about).encode()).hexdigest()[:16]}"
+        identity = (sorted(node.task for node in self.nodes), self.is_urgent and self.at // 86_400)
+        return f"due-{self.rule}-{hashlib.sha256(str(identity).encode()).hexdigest()[:16]}"
 
     def is_recent(self, now: float) -> bool:
-        """Whether it still counts."""
+        """Whether this stored plan is new enough to rely on."""
         return now - self.at <= RECENT_SECONDS
 
     def is_too_late(self, node_seconds: float) -> bool:
-        """Whether AWS may come first: time is short and only the operator can help, or the nodes
-        need longer than is left. ``node_seconds``: how long one may take."""
+        """Whether AWS may stop a node before it's replaced: either an urgent plan is blocked until
+        the operator acts, or the replacements, at ``node_seconds`` each, would take too long."""
         stuck = self.is_urgent and self.rule not in (None, Rule.ONE_AT_A_TIME)
         return stuck or not self.has_time(0, node_seconds)
 
     def has_time(self, seconds: float, node_seconds: float) -> bool:
-        """Whether each node can be replaced before its deadline, after a wait of ``seconds``."""
+        """Whether every node meets its deadline if the replacements start after ``seconds``, and
+        take ``node_seconds`` each."""
         return all(
-            one.deadline is None or one.deadline >= self.at + seconds + turn * node_seconds
-            for turn, one in enumerate(self.nodes, 1)
+            node.deadline is None or node.deadline >= self.at + seconds + position * node_seconds
+            for position, node in enumerate(self.nodes, 1)
         )
 
     @property
     def text(self) -> str:
-        """Which nodes are due, and which rule holds them."""
-        now = f"{self.why} (rule: {self.rule})" if self.rule else "Replacement is in progress."
-        return f"{due_text(self.nodes)} {now}"
+        """A message that says which nodes are due, and what their replacement is waiting for."""
+        status = f"{self.why} (rule: {self.rule})" if self.rule else "Replacement is in progress."
+        return f"{due_text(self.nodes)} {status}"
 
     @property
     def first(self) -> tuple[DueVoter, ...]:
-        """The nodes of the service whose turn it is."""
-        return tuple(one for one in self.nodes if one.service == self.nodes[0].service)
+        """The due nodes of the service that will be redeployed next."""
+        return tuple(node for node in self.nodes if node.service == self.nodes[0].service)
 
 
 def plan_due(
-    facts: ClusterAnalysis,
+    analysis: ClusterAnalysis,
     placements: Sequence[Placement],
     notices: Sequence[Retirement],
     circumstances: Circumstances,
 ) -> DuePlan:
-    """Return the voters that are due, and the rule that holds them. Never raises."""
-    now, health = facts.observation.at, facts.health
+    """Return the due voters, and the rule that delays their replacement, if any. Never raises.
+
+    Unhealthy nodes go first, then the earliest deadlines, and followers before the leader. Zone
+    balance is considered only if no voter is retiring or draining.
+    """
+    now, health = analysis.observation.at, analysis.health
     healthy, leader = {node.task for node in health.healthy}, health.leader and health.leader.task
     nodes = sorted(
-        [*_due_voters(facts, placements, notices)] or _in_wrong_zone(facts, placements),
-        key=lambda one: (one.task in healthy, one.deadline or 0, one.task == leader, one.address),
+        [*_find_due_voters(analysis, placements, notices)]
+        or _find_wrong_zone_voters(analysis, placements),
+        key=lambda node: (
+            node.task in healthy,
+            node.deadline or 0,
+            node.task == leader,
+            node.address,
+        ),
     )
     gate = None
     if nodes:
-        gate = _gate(facts, nodes, circumstances) or _spacing(facts, nodes, placements)
+        gate = _find_gate(analysis, nodes, circumstances) or _find_spacing_gate(
+            analysis, nodes, placements
+        )
     return DuePlan(now, tuple(nodes), gate.rule if gate else None, gate.why if gate else "")
 
 
-def _due_voters(
-    facts: ClusterAnalysis, placements: Iterable[Placement], notices: Sequence[Retirement]
+def _find_due_voters(
+    analysis: ClusterAnalysis, placements: Iterable[Placement], notices: Sequence[Retirement]
 ) -> Iterator[DueVoter]:
-    """ECS replaces the other tasks by itself, and the quorum does not need them."""
-    voters = {node.task: node.address for node in facts.observation.voters}
-    for one in placements:
-        if one.task not in voters:
+    """Yield each voter that's draining or retiring, with its earliest deadline. Other tasks are
+    left to ECS, because the quorum doesn't need them."""
+    addresses = {node.task: node.address for node in analysis.observation.voters}
+    for placement in placements:
+        if placement.task not in addresses:
             continue
-        if one.draining:
+        if placement.draining:
             yield DueVoter(
-                voters[one.task], one.task, one.service, ReplacementReason.DRAINING, None
+                addresses[placement.task],
+                placement.task,
+                placement.service,
+                ReplacementReason.DRAINING,
+                None,
             )
-        elif its := retirements_of(notices, arn_suffix(one.task), one.service, one.created):
-            deadline = min(its, key=lambda notice: notice.deadline or 0).deadline
+        elif retirements := retirements_of(
+            notices, arn_suffix(placement.task), placement.service, placement.created
+        ):
+            deadline = min(retirements, key=lambda notice: notice.deadline or 0).deadline
             yield DueVoter(
-                voters[one.task], one.task, one.service, ReplacementReason.RETIRING, deadline
+                addresses[placement.task],
+                placement.task,
+                placement.service,
+                ReplacementReason.RETIRING,
+                deadline,
             )
 
 
-def _in_wrong_zone(facts: ClusterAnalysis, placements: Iterable[Placement]) -> list[DueVoter]:
-    """The voters of a zone whose loss would cost the quorum. A deployment spreads the new tasks."""
-    voters, blocked = facts.observation.voters, {p.task: p for p in placements if p.unbalanced}
+def _find_wrong_zone_voters(
+    analysis: ClusterAnalysis, placements: Iterable[Placement]
+) -> list[DueVoter]:
+    """Return the voters that ECS can't rebalance, in a zone whose loss would cost the quorum. A
+    deployment fixes that, because ECS spreads the new tasks."""
+    voters, blocked = (
+        analysis.observation.voters,
+        {entry.task: entry for entry in placements if entry.unbalanced},
+    )
     zones = Counter(node.zone for node in voters if node.zone)
     return [
-        DueVoter(node.address, one.task, one.service, ReplacementReason.WRONG_ZONE, None)
+        DueVoter(
+            node.address, placement.task, placement.service, ReplacementReason.WRONG_ZONE, None
+        )
         for node in voters
-        if (one := blocked.get(str(node.task)))
+        if (placement := blocked.get(str(node.task)))
         if len(voters) - zones[node.zone] < quorum(len(voters))
     ]
 
 
-def _gate(facts: ClusterAnalysis, nodes: Sequence[DueVoter], given: Circumstances) -> Gate | None:
-    seen, urgent = facts.observation, any(one.is_urgent(facts.observation.at) for one in nodes)
-    if not given.enabled:
+def _find_gate(
+    analysis: ClusterAnalysis, nodes: Sequence[DueVoter], circumstances: Circumstances
+) -> Gate | None:
+    """Return the first rule that postpones replacing ``nodes``, or ``None`` if there's none.
+
+    Urgency overrides failing tasks, approvals and freezes. Even then, the cluster must be fully
+    observed, and every voter except the first to be replaced must be healthy.
+    """
+    cluster, urgent = (
+        analysis.observation,
+        any(node.is_urgent(analysis.observation.at) for node in nodes),
+    )
+    if not circumstances.enabled:
         why = (
             "deployment.replace_due_nodes is false. Run `quorumshift deploy` before AWS stops a "
             "node."
         )
         return Gate(Rule.DISABLED, f"Automatic replacement is off because {why}")
-    if given.held:
+    if circumstances.held:
         return Gate(
             Rule.HELD,
             "Nodes cannot be replaced while a deployment is held. Resolve the hold first.",
         )
-    if given.busy or seen.replacement:
+    if circumstances.busy or cluster.replacement:
         return Gate(
             Rule.ONE_AT_A_TIME, "Waiting for the current deployment or replacement to finish."
         )
-    if given.failed_at and seen.at < (again := given.failed_at + _BACKOFF_SECONDS[urgent]):
-        why = f"The last replacement failed and will be retried by {_moment(again)}."
+    if circumstances.failed_at and cluster.at < (
+        retry_at := circumstances.failed_at + _BACKOFF_SECONDS[urgent]
+    ):
+        why = f"The last replacement failed and will be retried by {_format_time(retry_at)}."
         return Gate(Rule.BACKOFF, f"{why} Run `quorumshift report` to see why.")
-    if given.failing and not urgent:
+    if circumstances.failing and not urgent:
         why = (
             "A task failed soon after starting, so node replacement is postponed until AWS's "
             "deadline is near."
         )
         return Gate(Rule.BACKOFF, f"{why} Run `quorumshift status` for next steps.")
     if nodes[0].due is ReplacementReason.WRONG_ZONE and (
-        gate := _gate_without_deadline(seen.at, given)
+        gate := _find_wrong_zone_gate(cluster.at, circumstances)
     ):
         return gate
-    if not urgent and (given.needs_approval or given.frozen):
-        latest = _moment(min(one.deadline or 0 for one in nodes) - URGENT_SECONDS)
-        if given.needs_approval:
+    if not urgent and (circumstances.needs_approval or circumstances.frozen):
+        latest_start = _format_time(min(node.deadline or 0 for node in nodes) - URGENT_SECONDS)
+        if circumstances.needs_approval:
             why = "deployment.approve is set, so run `quorumshift deploy` when you are ready."
             return Gate(
-                Rule.APPROVAL, f"{why} Otherwise, replacement starts automatically at {latest}."
+                Rule.APPROVAL,
+                f"{why} Otherwise, replacement starts automatically at {latest_start}.",
             )
-        why = f"Replacement starts when the freeze ends, or at {latest} if that is sooner."
+        why = f"Replacement starts when the freeze ends, or at {latest_start} if that is sooner."
         return Gate(Rule.FREEZE, why)
-    down = {node.task for node in seen.voters if node not in facts.health.healthy}
-    whole = len(seen.voters) >= seen.desired_voters and down <= {nodes[0].task}
-    if not (facts.known and whole) or seen.unsupported or seen.incomplete:
+    down = {node.task for node in cluster.voters if node not in analysis.health.healthy}
+    others_are_healthy = len(cluster.voters) >= cluster.desired_voters and down <= {nodes[0].task}
+    if not (analysis.known and others_are_healthy) or cluster.unsupported or cluster.incomplete:
         why = "No node can be stopped safely right now. Run `quorumshift verify` to see why."
         return Gate(Rule.QUORUM_NEEDS_IT, why)
     return None
 
 
-def _spacing(
-    facts: ClusterAnalysis, nodes: Sequence[DueVoter], placements: Sequence[Placement]
+def _find_spacing_gate(
+    analysis: ClusterAnalysis, nodes: Sequence[DueVoter], placements: Sequence[Placement]
 ) -> Gate | None:
     """Leave time between the restarts of two services, so that a latent fault hits only one node.
 
     The gap shrinks to fit the remaining restarts into half of the time before the reserve. An
     unhealthy node, or one that AWS may stop at any time, doesn't wait.
     """
-    waiting = {node.service for node in nodes}
-    started = [task.created for task in placements if task.service not in waiting]
-    if not started or nodes[0].task not in {node.task for node in facts.health.healthy}:
+    due_services = {node.service for node in nodes}
+    start_times = [task.created for task in placements if task.service not in due_services]
+    if not start_times or nodes[0].task not in {node.task for node in analysis.health.healthy}:
         return None
-    available = min(node.deadline or 0 for node in nodes) - _RESERVE_SECONDS - max(started)
-    next_at = max(started) + min(_SPACING_SECONDS, available / 2 / len(waiting))
-    if facts.observation.at >= next_at:
+    seconds_left = min(node.deadline or 0 for node in nodes) - _RESERVE_SECONDS - max(start_times)
+    next_at = max(start_times) + min(_SPACING_SECONDS, seconds_left / 2 / len(due_services))
+    if analysis.observation.at >= next_at:
         return None
-    why = f"Another node restarted recently, so the next restart waits until {_moment(next_at)}."
+    why = (
+        f"Another node restarted recently, so the next restart waits until {_format_time(next_at)}."
+    )
     return Gate(Rule.ONE_AT_A_TIME, why)
 
 
-def _gate_without_deadline(now: float, given: Circumstances) -> Gate | None:
-    if given.replaced_at and now < (again := given.replaced_at + _BACKOFF_SECONDS[False]):
-        why = f"A replacement ran recently, so the next one waits until {_moment(again)}."
+def _find_wrong_zone_gate(now: float, circumstances: Circumstances) -> Gate | None:
+    """Return the rule that postpones a zone rebalance, if any. A rebalance has no deadline, so it
+    waits indefinitely for an approval or a freeze, and for a day after any replacement."""
+    if circumstances.replaced_at and now < (
+        next_at := circumstances.replaced_at + _BACKOFF_SECONDS[False]
+    ):
+        why = f"A replacement ran recently, so the next one waits until {_format_time(next_at)}."
         return Gate(Rule.BACKOFF, why)
-    if given.needs_approval:
+    if circumstances.needs_approval:
         return Gate(
             Rule.APPROVAL,
             "deployment.approve is set, so run `quorumshift deploy` to replace the nodes.",
         )
-    return Gate(Rule.FREEZE, "Replacement starts when the freeze ends.") if given.frozen else None
+    return (
+        Gate(Rule.FREEZE, "Replacement starts when the freeze ends.")
+        if circumstances.frozen
+        else None
+    )
 
 
 def due_text(nodes: Iterable[DueVoter]) -> str:
-    """Say which nodes are due, why, and by when."""
+    """Describe the due nodes, with one sentence for each combination of reason and deadline."""
     groups: dict[tuple[ReplacementReason, float | None], list[str]] = {}
-    for one in nodes:
-        groups.setdefault((one.due, one.deadline), []).append(one.address)
-    return " ".join(_sentence(*key, sorted(addresses)) for key, addresses in groups.items())
+    for node in nodes:
+        groups.setdefault((node.due, node.deadline), []).append(node.address)
+    return " ".join(
+        _describe_due_group(*key, sorted(addresses)) for key, addresses in groups.items()
+    )
 
 
-def _sentence(due: ReplacementReason, deadline: float | None, addresses: list[str]) -> str:
+def _describe_due_group(
+    due: ReplacementReason, deadline: float | None, addresses: list[str]
+) -> str:
     if due is ReplacementReason.WRONG_ZONE:
         return (
             f"{and_list(addresses)} are in the same Availability Zone, and ECS cannot rebalance "
             "locked tasks."
         )
-    when = "at any time" if deadline is None else f"as early as {_moment(deadline)}"
-    why = (
+    when = "at any time" if deadline is None else f"as early as {_format_time(deadline)}"
+    action = (
         "is retiring"
         if due is ReplacementReason.RETIRING
         else "is draining the instance that hosts"
     )
-    return f"AWS {why} {and_list(addresses)}, and may stop {_them(addresses)} {when}."
+    return f"AWS {action} {and_list(addresses)}, and may stop {_choose_pronoun(addresses)} {when}."
 
 
-def _them(addresses: Sequence[str]) -> str:
+def _choose_pronoun(addresses: Sequence[str]) -> str:
     return "it" if len(addresses) == 1 else "them"
 
 
-def _moment(at: float) -> str:
+def _format_time(at: float) -> str:
     return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M} UTC"

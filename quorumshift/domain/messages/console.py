@@ -1,4 +1,4 @@
-"""Builds links to the AWS console."""
+"""Builds links to the AWS console. A link is empty if the ARN or its partition is unrecognized."""
 
 from __future__ import annotations
 
@@ -18,39 +18,42 @@ _ARN_PARTS = 6
 
 
 def execution_page(arn: str) -> str:
-    """The page of an execution of a state machine. Empty if the console is not known."""
-    return _page(arn, lambda at: f"states/home?region={at.region}#/v2/executions/details/{arn}")
+    """Return the URL of a Step Functions execution."""
+    return _build_link(
+        arn, lambda parts: f"states/home?region={parts.region}#/v2/executions/details/{arn}"
+    )
 
 
 def build_page(arn: str) -> str:
-    """The page of a build (``…:build/<project>:<id>``), with its phases and its log."""
+    """Return the URL of a CodeBuild build (``…:build/<project>:<id>``), with its phases and log."""
 
-    def path(at: _ArnParts) -> str:
-        project = at.resource.removeprefix("build/").partition(":")[0]
-        projects = f"codesuite/codebuild/{at.account}/projects/{project}"
-        return f"{projects}/{quote(at.resource)}/?region={at.region}"
+    def path(parts: _ArnParts) -> str:
+        project = parts.resource.removeprefix("build/").partition(":")[0]
+        projects = f"codesuite/codebuild/{parts.account}/projects/{project}"
+        return f"{projects}/{quote(parts.resource)}/?region={parts.region}"
 
-    return _page(arn, path)
+    return _build_link(arn, path)
 
 
 def alarm_page(arn: str) -> str:
-    """The page of a CloudWatch alarm (``…:alarm:<name>``)."""
+    """Return the URL of a CloudWatch alarm (``…:alarm:<name>``)."""
 
-    def path(at: _ArnParts) -> str:
-        name = quote(at.resource.removeprefix("alarm:"), safe="")
-        return f"cloudwatch/home?region={at.region}#alarmsV2:alarm/{name}"
+    def path(parts: _ArnParts) -> str:
+        name = quote(parts.resource.removeprefix("alarm:"), safe="")
+        return f"cloudwatch/home?region={parts.region}#alarmsV2:alarm/{name}"
 
-    return _page(arn, path)
+    return _build_link(arn, path)
 
 
-def dashboard_page(name: str, beside: str, *, by_region: bool) -> str:
-    """The page of a service's dashboard. ``beside``: the ARN of anything in its region."""
+def dashboard_page(name: str, arn_in_region: str, *, by_region: bool) -> str:
+    """Return the URL of a service's dashboard, given the ARN of any resource in its region.
+    ``by_region`` means that the dashboard's name ends with the region."""
 
-    def path(at: _ArnParts) -> str:
-        whole = f"{name}-{at.region}" if by_region else name
-        return f"cloudwatch/home?region={at.region}#dashboards/dashboard/{whole}"
+    def path(parts: _ArnParts) -> str:
+        full_name = f"{name}-{parts.region}" if by_region else name
+        return f"cloudwatch/home?region={parts.region}#dashboards/dashboard/{full_name}"
 
-    return _page(beside, path)
+    return _build_link(arn_in_region, path)
 
 
 class _ArnParts(NamedTuple):
@@ -66,11 +69,11 @@ class _ArnParts(NamedTuple):
     resource: str
 
 
-def _page(arn: str, path: Callable[[_ArnParts], str]) -> str:
+def _build_link(arn: str, path: Callable[[_ArnParts], str]) -> str:
     """Build a console link. Empty if ``arn`` is invalid, or its partition's console is unknown."""
-    kind, *parts = arn.split(":", _ARN_PARTS - 1)
-    host = _HOSTS.get(parts[0]) if kind == "arn" and len(parts) == _ARN_PARTS - 1 else None
+    prefix, *parts = arn.split(":", _ARN_PARTS - 1)
+    host = _HOSTS.get(parts[0]) if prefix == "arn" and len(parts) == _ARN_PARTS - 1 else None
     if host is None:
         return ""
-    place = _ArnParts(*parts[2:])
-    return f"https://{place.region}.{host}/{path(place)}"
+    location = _ArnParts(*parts[2:])
+    return f"https://{location.region}.{host}/{path(location)}"

@@ -56,7 +56,7 @@ class ExecutionResult(StrEnum):
     """How an execution ended, or that it still runs.
 
     ``REFUSED``: it ended before there was a deployment. Nothing was touched.
-    ``SKIPPED``: another deployment was in progress, or nothing new is deployed now, and the request
+    ``SKIPPED``: another deployment was in progress, or a freeze was in effect, and the request
     asked to be skipped in that case.
     ``FAILED``, ``STOPPED``, ``TIMED_OUT``: there is a deployment, or may be one, and the execution
     ended without seeing how the deployment ended.
@@ -75,25 +75,25 @@ class ExecutionResult(StrEnum):
 _UNFINISHED = {"ABORTED": ExecutionResult.STOPPED, "TIMED_OUT": ExecutionResult.TIMED_OUT}
 
 
-def ending(status: str, place: Position) -> ExecutionResult:
+def ending(status: str, position: Position) -> ExecutionResult:
     """Classify an execution by its ``status`` in Step Functions and the last state that it
     entered."""
     if status in ("RUNNING", "PENDING_REDRIVE"):
         return ExecutionResult.RUNNING
     if status == "SUCCEEDED":
-        return ExecutionResult.SKIPPED if place.state == SKIPPED else ExecutionResult.DEPLOYED
-    if status == "FAILED" and place.state in (ROLLED_BACK, SUPERSEDED):
+        return ExecutionResult.SKIPPED if position.state == SKIPPED else ExecutionResult.DEPLOYED
+    if status == "FAILED" and position.state in (ROLLED_BACK, SUPERSEDED):
         return ExecutionResult.ROLLED_BACK
-    if not may_have_deployment(place):
+    if not may_have_deployment(position):
         return ExecutionResult.REFUSED
     return _UNFINISHED.get(status, ExecutionResult.FAILED)
 
 
-def may_have_deployment(place: Position) -> bool:
+def may_have_deployment(position: Position) -> bool:
     """Whether a deployment exists, or may exist because it is being created."""
-    if place.state == CREATE_DEPLOYMENT:
+    if position.state == CREATE_DEPLOYMENT:
         return True
-    state = DeployState.read(place.document)
+    state = DeployState.read(position.document)
     return bool(state.deployment.id or state.outcome.touched)
 
 

@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from quorumshift.domain.deployment.stop_records import CONTINUE
 from quorumshift.domain.execution_state import DeployState
 
-_LONGEST_TEXT = 4000
+_MAX_TEXT_LENGTH = 4000
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A suggested command. ``line``: ready to paste. ``does``: what it is for."""
+    """A suggested command ``line``, ready to paste, and a phrase that says what it ``does``."""
 
     line: str
     does: str
@@ -41,7 +41,7 @@ RISK_OF_HOLDS = (
     "often leaves one voter down, so one more failure would lose the quorum. Set "
     "deployment.roll_back_others = true to roll back automatically."
 )
-_COMMANDS = {
+_COMMAND_BY_ERROR = {
     "ClientError": DOCTOR,
     "ClusterInDanger": VERIFY,
     "ClusterUnsafe": VERIFY,
@@ -72,12 +72,12 @@ class Failure:
     command: Command = STATUS
 
     def text(self, before_advice: str = " ") -> str:
-        """Render the cause, the state and the advice as sentences."""
+        """Format the cause, state and advice as sentences. ``before_advice`` is a separator."""
         if not self.state and not self.advice:  # already rendered, or of Step Functions itself
-            return self.cause[:_LONGEST_TEXT]
+            return self.cause[:_MAX_TEXT_LENGTH]
         facts = " ".join(f"{part.rstrip('. ')}." for part in (self.cause, self.state) if part)
         advice = self.advice and f"{before_advice}Next: {self.advice.rstrip('. ')}."
-        return f"{facts}{advice}"[:_LONGEST_TEXT]
+        return f"{facts}{advice}"[:_MAX_TEXT_LENGTH]
 
 
 def first_command(code: str, execution: str, state: DeployState) -> Command:
@@ -86,16 +86,21 @@ def first_command(code: str, execution: str, state: DeployState) -> Command:
         for check in state.checks:
             if check.name == CONTINUE and (other := check.evidence.get("execution")):
                 return command("watch", str(other), "follow the deployment that preempted this one")
-    if code not in _COMMANDS and state.observation.failures:
+    if code not in _COMMAND_BY_ERROR and state.observation.failures:
         return command("report", execution, "show the stopped tasks' logs")
-    return _COMMANDS.get(code, STATUS)
+    return _COMMAND_BY_ERROR.get(code, STATUS)
 
 
 def ways_out(
     frozen: bool, *, twins: bool = False, one_way: bool = False, gone: bool = False
 ) -> str:
-    """Return how a hold ends. ``frozen``: only a freeze holds it. ``twins``: nodes run twice.
-    ``one_way``: the old version must not come back. ``gone``: its image cannot be pulled."""
+    """Tell the operator how to end a held deployment.
+
+    ``frozen``: only a freeze is holding the deployment.
+    ``twins``: two tasks are running with the same member ID.
+    ``one_way``: the upgrade is irreversible.
+    ``gone``: the previous version's image can no longer be pulled.
+    """
     if one_way and frozen:
         return (
             "wait for the freeze to end (the deployment continues automatically), or run "
@@ -125,5 +130,5 @@ def ways_out(
 
 
 def command(name: str, execution: str, does: str) -> Command:
-    """Build a command that takes the name of an execution."""
+    """Build the suggestion ``quorumshift NAME EXECUTION``. The execution's name may be empty."""
     return Command(f"quorumshift {name} {execution and shlex.quote(execution)}".rstrip(), does)

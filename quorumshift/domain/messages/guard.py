@@ -1,5 +1,5 @@
-"""What only a guard's messages have: three lines that answer first, commands that can be pasted
-anywhere, and a section of the runbook."""
+"""The parts that only a guard's notifications have: a three-line summary, commands that work
+without a configuration file, and a link to the runbook."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ QUORUM_LOST, HOTFIX = "the-quorum-is-lost", "a-hotfix-must-go-out-now"
 BROKEN = "the-guard-is-broken"
 """The sections of docs/runbook.md."""
 NO_WRITES = "The cluster is DOWN: it has lost its quorum."
-_NOT_KNOWN = "Cluster health is unknown."
+_HEALTH_UNKNOWN = "Cluster health is unknown."
 NO_SNAPSHOT = "the-daily-snapshot-has-failed"
 RUNBOOK_SECTIONS = {
     Event.OUTAGE: QUORUM_LOST,
@@ -37,19 +37,23 @@ RUNBOOK_SECTIONS = {
     Event.UNLOCKED: HOTFIX,
     Event.NO_SNAPSHOT: NO_SNAPSHOT,
 }
-_OPERATING = (
+_GUARD_COMMAND_NAMES = (
     "approve deploy doctor history pause plan recover reject replace report resume rollback status "
     "stop uninstall unlock verify watch"
 )
-OPERATING = frozenset(_OPERATING.split())
+OPERATING = frozenset(_GUARD_COMMAND_NAMES.split())
 """The commands that take ``--guard``, and that a message may name."""
-_QUOTED = re.compile(r"`(quorumshift [^`]+)`")
+_QUOTED_COMMAND = re.compile(r"`(quorumshift [^`]+)`")
 
 
 @dataclass(frozen=True, slots=True)
 class GuardSender:
-    """The guard that sends a message. ``cluster``: the ECS cluster. ``serves``: whether its nodes
-    do, as sentences; empty: not known. ``names``: address → name of each node."""
+    """The guard that sends a notification.
+
+    ``cluster``: the ECS cluster.
+    ``availability``: sentences about whether the nodes are serving, or empty if that's unknown.
+    ``names``: each node's name, by address.
+    """
 
     name: str
     cluster: str
@@ -62,28 +66,36 @@ class GuardSender:
         return self.name
 
     def seeing(self, evidence: Mapping[str, Any], health: str = "") -> GuardSender:
-        """Return it with what a verdict's evidence says. ``health``: the same in more detail."""
+        """Return a copy whose ``availability`` summarizes a health verdict's JSON ``evidence``.
+
+        ``health`` is optional, more detailed text that replaces the count of healthy nodes. For a
+        declared server, only readiness is reported.
+        """
         healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
-        spare = evidence.get("tolerance")
+        tolerance = evidence.get("tolerance")
         if not evidence:
             return self
         if evidence.get("membership") == MemberListSource.DECLARED:
             return replace(self, serves=health or f"{nodes_are(healthy)} ready.")
-        if evidence.get("leader") and isinstance(spare, int) and spare >= 0:
-            counted = f"{healthy} of {voters} voters healthy ({healthy - spare} required)."
-            return replace(self, serves=f"The cluster is available. {health or counted}")
+        if evidence.get("leader") and isinstance(tolerance, int) and tolerance >= 0:
+            summary = f"{healthy} of {voters} voters healthy ({healthy - tolerance} required)."
+            return replace(self, serves=f"The cluster is available. {health or summary}")
         if evidence.get("membership") == MemberListSource.CONFIRMED and not evidence.get("leader"):
             return replace(self, serves="The cluster has a quorum, but its health is unknown.")
         return replace(self, serves="The cluster may be DOWN: no leader is confirmed by a quorum.")
 
     def addresses(self, text: str) -> str:
-        """Say where the nodes are that a text names. Their peers' logs know only that."""
+        """List the address of each node that ``text`` mentions, because the other nodes' logs show
+        only addresses. A node that's known only by an ARN is left out."""
         words = {*re.findall(r"[\w-]+", replace_addresses_with_names(text, self.names))}
-        meant = sorted((name, at) for at, name in self.names.items() if name in words)
-        return ", ".join(f"{name} at {at}" for name, at in meant if not at.startswith("arn:"))
+        mentioned = sorted((name, address) for address, name in self.names.items() if name in words)
+        return ", ".join(
+            f"{name} at {address}" for name, address in mentioned if not address.startswith("arn:")
+        )
 
     def pasteable(self, line: str) -> str:
-        """Return a command that needs no file. One that is about the file stays as it is."""
+        """Add ``--guard`` and ``--region`` to a command line, so that it needs no configuration
+        file. A command that doesn't accept ``--guard`` is returned unchanged."""
         if line.split()[1] not in OPERATING:
             return line
         options, dashes, rest = line.partition(" -- ")
@@ -91,33 +103,39 @@ class GuardSender:
         return f"{options} --guard {self.name}{region}{dashes}{rest}"
 
     def addressing(self, text: str) -> str:
-        """Return the text with each command in it :meth:`pasteable`."""
-        return _QUOTED.sub(lambda found: f"`{self.pasteable(found[1])}`", text)
+        """Apply :meth:`add_guard_options` to every backquoted command in ``text``."""
+        return _QUOTED_COMMAND.sub(lambda match: f"`{self.pasteable(match[1])}`", text)
 
     def opening(self, text: str, command: str) -> list[list[str]]:
-        """Return the paragraphs of a text. The first has three lines: what happened, whether the
-        cluster serves, and what to do. ``command``: what to type if the text does not say."""
+        """Split a notification's text into paragraphs, each a list of lines.
+
+        The first paragraph has up to three lines: what happened, whether the cluster is available
+        (unless the first line already says so), and what to do. ``command`` is suggested if the
+        text's advice doesn't include a command.
+        """
         first, *others = self.addressing(replace_addresses_with_names(text, self.names)).split(
             "\n\n"
         )
         happened, _, advice = first.partition(" Next: ")
-        typed = f"`{self.pasteable(command)}`"
+        quoted_command = f"`{self.pasteable(command)}`"
         if "`quorumshift " not in advice:
-            advice = f"{advice} Run {typed} for details." if advice else f"{typed}."
+            advice = (
+                f"{advice} Run {quoted_command} for details." if advice else f"{quoted_command}."
+            )
         sentences = re.split(
-            r"(?<=\.) ", replace_addresses_with_names(self.serves or _NOT_KNOWN, self.names)
+            r"(?<=\.) ", replace_addresses_with_names(self.serves or _HEALTH_UNKNOWN, self.names)
         )
-        serves = " ".join(one for one in sentences if one not in happened)
+        availability = " ".join(sentence for sentence in sentences if sentence not in happened)
         if self.only_observes:
-            serves = f"{serves} {NOT_GUARDED}".lstrip()
-        lines = [line for line in (happened, serves, f"Next: {advice}") if line]
-        return [lines, *([one] for one in others)]
+            availability = f"{availability} {NOT_GUARDED}".lstrip()
+        lines = [line for line in (happened, availability, f"Next: {advice}") if line]
+        return [lines, *([paragraph] for paragraph in others)]
 
 
 Sender = str | GuardSender
-"""With blue/green, the name of the service."""
+"""The sender of a notification: a guard, or the name of a blue/green service."""
 
 
 def without_quorum(sender: Sender) -> Sender:
-    """Return the sender of a message about a lost quorum."""
+    """Make a guard's sender report the cluster as down. A service's name is returned unchanged."""
     return replace(sender, serves=NO_WRITES) if isinstance(sender, GuardSender) else sender

@@ -1,7 +1,8 @@
-"""The notifications that the operator gets.
+"""Builds the notifications that are sent to the operator.
 
-All have one layout: the subject, the facts of the request, what happened, the evidence, the next
-commands, and a link to the console. A guard's begin with what happened, and name the runbook.
+They share one layout: the subject, the request's details, what happened, the evidence, suggested
+commands, and a console link. A guard's notifications begin with what happened, and also link to the
+runbook.
 """
 
 from __future__ import annotations
@@ -38,10 +39,10 @@ from quorumshift.domain.messages.rollback import (
 from quorumshift.domain.recovery.rollback import STUCK_ROLLBACK_ADVICE
 from quorumshift.domain.text import escape_control_characters, one_line, pass_or_fail
 
-_LONGEST_SUBJECT = 99
+_MAX_SUBJECT_LENGTH = 99
 """Amazon SNS accepts "UTF-8 text with no line breaks or control characters, and less than 100
 characters long" (API reference, Publish)."""
-_LONGEST_CUT = 30
+_MAX_DROPPED_WORD_LENGTH = 30
 """A longer last word of a subject is truncated instead of dropped."""
 CHECK_BY_HAND = "Check the traffic routing and the Raft member list manually."
 DO_NOT = (
@@ -56,7 +57,7 @@ _RECOVER = Command(
 
 @dataclass(frozen=True, slots=True)
 class Notification:
-    """One message. ``subject``: see :func:`subject_line`. ``message``: plain text."""
+    """An SNS message, with a one-line subject and a plain-text body."""
 
     subject: str
     message: str
@@ -77,11 +78,12 @@ def compose(
     without: Collection[str] = (),
     lead: str = "",
 ) -> Notification:
-    """Lay out a notification.
+    """Lay out a notification around ``text``, which says what happened.
 
-    ``error``: the error name, for the subject. ``text``: what happened, in sentences. ``link``: a
-    page of the console; by default the execution's. ``without``: the facts to leave out.
-    ``lead``: the opening sentence, from :func:`rollback_lead`.
+    ``error``: the error name, for the subject.
+    ``link``: a console URL, which defaults to the execution's.
+    ``without``: the labels of any detail rows to leave out.
+    ``lead``: a rollback's opening sentence. It names the image, so the digest isn't repeated below.
     """
     if shows_digest_of(lead, state.revision.image):
         without = (*without, "image")
@@ -89,21 +91,27 @@ def compose(
         text = without_repeated_digest(text)
     link = link or execution_page(state.execution.id)
     subject = f"{service}: {headline.title}" + (f" ({error})" if error else "")
-    facts, commands, links = _facts(state, without), [*commands], [f"Console: {link}"] * bool(link)
-    parts = [[subject], [lead] * bool(lead), facts, [text]]
+    details, commands, links = (
+        _format_details(state, without),
+        [*commands],
+        [f"Console: {link}"] * bool(link),
+    )
+    paragraphs = [[subject], [lead] * bool(lead), details, [text]]
     if isinstance(service, GuardSender):
         section = "" if headline.resolved else guard.RUNBOOK_SECTIONS.get(headline.event, "")
         if service.only_observes:
             subject, section = f"{subject} [not guarded]", ""  # the runbook's commands would refuse
-        whose = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
-        whose += [f"{'addresses:':<13}{found}"] if (found := service.addresses(text)) else []
+        guard_details = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
+        guard_details += (
+            [f"{'addresses:':<13}{addresses}"] if (addresses := service.addresses(text)) else []
+        )
         text = f"{lead} Cause: {text}" if lead else text
-        parts = [*service.opening(text, commands[0].line), whose + facts]
-        commands = [replace(one, line=service.pasteable(one.line)) for one in commands]
+        paragraphs = [*service.opening(text, commands[0].line), guard_details + details]
+        commands = [replace(entry, line=service.pasteable(entry.line)) for entry in commands]
         links += [f"Runbook: quorumshift manual runbook#{section}"] * bool(section)
-    listed = (f"  {each.line:<40}  {each.does}" for each in commands)
-    parts += [_evidence(state), ["Commands:", *listed], links]
-    message = "\n\n".join("\n".join(lines) for lines in parts if lines)
+    command_lines = (f"  {entry.line:<40}  {entry.does}" for entry in commands)
+    paragraphs += [_format_evidence(state), ["Commands:", *command_lines], links]
+    message = "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
     return Notification(
         subject_line(subject),
         escape_control_characters(message) + "\n",
@@ -113,7 +121,7 @@ def compose(
 
 
 def rollback_lead(headline: Headline, state: DeployState, names: VersionNames, error: str) -> str:
-    """Return the opening sentence of a rollback's notification, or nothing for any other."""
+    """Return the opening sentence for a rollback with an ``error``, or else an empty string."""
     verb = {Event.ROLLING_BACK: "Rolling back", Event.ROLLED_BACK: "Rolled back"}.get(
         headline.event
     )
@@ -121,69 +129,81 @@ def rollback_lead(headline: Headline, state: DeployState, names: VersionNames, e
 
 
 def subject_line(text: str) -> str:
-    """``text`` as Amazon SNS accepts it for a subject: one line of at most 99 visible characters. A
-    longer text is cut between two words if possible."""
-    line = " ".join("".join(each if each.isprintable() else " " for each in text).split())
-    if _width(line) <= _LONGEST_SUBJECT:
+    """Turn ``text`` into a valid SNS subject: one line of at most 99 printable characters. Longer
+    text is cut between two words if possible."""
+    line = " ".join("".join(char if char.isprintable() else " " for char in text).split())
+    if _count_utf16_units(line) <= _MAX_SUBJECT_LENGTH:
         return line
-    while _width(line) >= _LONGEST_SUBJECT:
+    while _count_utf16_units(line) >= _MAX_SUBJECT_LENGTH:
         line = line[:-1]
-    words, _, rest = line.rpartition(" ")
-    return (words if len(rest) <= _LONGEST_CUT else line) + "…"
+    words, _, last_word = line.rpartition(" ")
+    return (words if len(last_word) <= _MAX_DROPPED_WORD_LENGTH else line) + "…"
 
 
-def _width(text: str) -> int:
+def _count_utf16_units(text: str) -> int:
     """The length as Java counts it: a character outside Unicode's first plane counts as two."""
     return len(text.encode("utf-16-le")) // 2
 
 
 def approval_wanted(
-    service: Sender, deployment: str, found: str, test_url: str, link: str
+    service: Sender, deployment: str, check_summary: str, test_url: str, link: str
 ) -> Notification:
-    """Ask the operator to approve the traffic shift. ``found``: the result of the hook's checks.
-    ``link``: the service's dashboard."""
+    """Ask the operator to approve the traffic shift. ``link`` leads to the service's dashboard."""
     text = (
         f"Deployment {deployment} is waiting for your approval. You can test the new version at "
-        f"{test_url}. It has no production traffic yet. {found} The deployment rolls back unless "
+        f"{test_url}. It has no production traffic yet. {check_summary} The deployment rolls back unless "
         "it is approved within an hour."
     )
-    return _asks(service, deployment, TRAFFIC, "waits for your approval", text, link)
+    return _compose_approval_request(
+        service, deployment, TRAFFIC, "waits for your approval", text, link
+    )
 
 
 def handover_approval_wanted(
     service: Sender, deployment: str, link: str, *, final: bool
 ) -> Notification:
-    """Ask the operator to approve the handover. ``final``: it cannot be undone."""
+    """Ask the operator to approve the handover. ``final`` means that it can't be undone."""
     text = (
         f"Deployment {deployment} is waiting for your approval. The new version has all the "
         "traffic, but the old tasks are still the voters. The deployment rolls back unless it is "
         f"approved within {HANDOVER_MINUTES} minutes."
         + (" It cannot be rolled back after the handover." if final else "")
     )
-    return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text, link)
+    return _compose_approval_request(
+        service, deployment, HANDOVER, "the handover waits for your approval", text, link
+    )
 
 
 def answers_to(
-    deployment: str, pause: ApprovalPoint, approved: str, rejected: str
+    deployment: str, pause: ApprovalPoint, approve_effect: str, reject_effect: str
 ) -> tuple[Command, ...]:
-    """The commands that answer a request for an approval, with what each leads to. They name the
-    pause, so a late answer misses the next one."""
-    at = f"--at {pause.name}"
+    """Return the commands that approve, reject or watch a waiting deployment. They name the
+    approval point, so that a late answer can't apply to the next one."""
+    at_option = f"--at {pause.name}"
     # An id of ECS may begin with a hyphen, and would be taken for an option.
-    which = f"{at} -- {deployment}" if deployment.startswith("-") else f"{deployment} {at}"
+    arguments = (
+        f"{at_option} -- {deployment}"
+        if deployment.startswith("-")
+        else f"{deployment} {at_option}"
+    )
     return (
-        Command(f"quorumshift approve {which}", approved),
-        Command(f"quorumshift reject {which}", rejected),
+        Command(f"quorumshift approve {arguments}", approve_effect),
+        Command(f"quorumshift reject {arguments}", reject_effect),
         WATCH,
     )
 
 
-def _asks(
+def _compose_approval_request(
     service: Sender, deployment: str, pause: ApprovalPoint, title: str, text: str, link: str
 ) -> Notification:
     commands = answers_to(deployment, pause, pause.then, "roll back the deployment")
     return compose(
-        service, Headline(Event.APPROVAL, title), _about(deployment), text, commands, link=link
+        service,
+        Headline(Event.APPROVAL, title),
+        _build_minimal_state(deployment),
+        text,
+        commands,
+        link=link,
     )
 
 
@@ -199,7 +219,7 @@ def resumed(service: Sender, deployment: str, handover: str) -> Notification:
     return compose(
         service,
         Headline(Event.OTHER, "handover resumed"),
-        _about(deployment, handover),
+        _build_minimal_state(deployment, handover),
         text,
         commands,
     )
@@ -214,61 +234,62 @@ def unreconciled(service: Sender, reason: str) -> Notification:
     )
     headline = Headline(Event.UNHEALTHY, "the Raft cluster is not healthy")
     commands = (PLAN, STATUS) if isinstance(service, GuardSender) else (STATUS, PLAN)
-    return compose(service, headline, _about(), text, commands)
+    return compose(service, headline, _build_minimal_state(), text, commands)
 
 
 def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) -> Notification:
-    """Report that the cluster tolerates more or fewer failures than by the last message.
-    ``advice``: what to do, as a clause."""
+    """Report that the cluster's failure tolerance has changed since the last notification. ``well``
+    means that it's healthy again, which resolves the alert."""
     title = f"the Raft cluster is {'healthy again' if well else 'not healthy'}"
-    usual = " Check the node's logs, then restore or replace the node."
-    then = f" Next: {advice}." if advice else "" if well else usual
+    default_advice = " Check the node's logs, then restore or replace the node."
+    next_step = f" Next: {advice}." if advice else "" if well else default_advice
     headline = Headline(Event.UNHEALTHY, title, resolved=well)
-    return compose(service, headline, _about(), text + then, (STATUS, PLAN))
+    return compose(service, headline, _build_minimal_state(), text + next_step, (STATUS, PLAN))
 
 
 def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> Notification:
-    """Report that a voter has failed just after its deployment. ``text``: what has happened.
-    ``final``: that deployment was irreversible."""
-    back = Command("quorumshift rollback", "roll back, starting with the failed node")
-    then = (
+    """Report that a voter failed shortly after a deployment, as ``text`` describes. Recommend a
+    rollback, unless the deployment was irreversible (``final``)."""
+    rollback = Command("quorumshift rollback", "roll back, starting with the failed node")
+    advice = (
         "The deployment was irreversible, so deploy a fixed version"
         if final
-        else f"Run `{back.line}` now"
+        else f"Run `{rollback.line}` now"
     )
     text = (
         f"A voter failed shortly after deployment {deployment}: {text} If the new version is the "
-        f"cause, the other nodes are likely to fail too. {then}, unless you know of another cause."
+        f"cause, the other nodes are likely to fail too. {advice}, unless you know of another cause."
     )
-    commands = (STATUS,) if final else (back, STATUS)
+    commands = (STATUS,) if final else (rollback, STATUS)
     headline = Headline(Event.FAILED_LATE, "a voter of the new version has failed")
-    return compose(service, headline, _about(deployment), text, commands)
+    return compose(service, headline, _build_minimal_state(deployment), text, commands)
 
 
 def failed_again(service: Sender, deployment: str, text: str, advice: str) -> Notification:
-    """Report the same after a restart or a rollback, where going back would not help."""
+    """Report that a voter failed shortly after a restart or a rollback, so that rolling back
+    wouldn't help."""
     text = (
         f"A voter failed shortly after deployment {deployment} started it: {text} The cause may "
         f"be unrelated to the version, and could affect every new task. Next: {advice}."
     )
     headline = Headline(Event.FAILED_LATE, "a restarted voter has failed")
-    return compose(service, headline, _about(deployment), text, (STATUS,))
+    return compose(service, headline, _build_minimal_state(deployment), text, (STATUS,))
 
 
-def replacement_given_up(seen: ClusterObservation) -> str:
-    """Say that the node which `quorumshift replace` has named stays."""
+def replacement_given_up(cluster: ClusterObservation) -> str:
+    """Explain that ``quorumshift replace`` timed out, and that the node keeps running."""
     return (
-        f"Timed out replacing task {seen.replacement.task if seen.replacement else ''}, which is "
+        f"Timed out replacing task {cluster.replacement.task if cluster.replacement else ''}, which is "
         f"still a voter after {LONGEST_REPLACEMENT / 60:.0f} minutes. The task keeps running, and "
         "the desired count is back to its previous value. Run `quorumshift plan` to see what "
         "blocked the replacement."
     )
 
 
-def no_cluster(service: Sender, happened: str, reason: str) -> Notification:
+def no_cluster(service: Sender, title: str, reason: str) -> Notification:
     """Report that the Raft cluster cannot be bootstrapped, or has lost all its members."""
     text = f"{service} has no working Raft cluster, so reads and writes fail. {reason}"
-    return _without_quorum(service, happened, text)
+    return _compose_outage_notice(service, title, text)
 
 
 def kept(service: Sender, actions: Iterable[str]) -> Notification:
@@ -276,7 +297,7 @@ def kept(service: Sender, actions: Iterable[str]) -> Notification:
     return compose(
         service,
         Headline(Event.CLEANED_UP, "cleaned up"),
-        _about(),
+        _build_minimal_state(),
         " ".join(actions),
         (STATUS, PLAN),
     )
@@ -286,7 +307,7 @@ def not_guarded(service: Sender, gaps: Iterable[str]) -> Notification:
     """Report that quorumshift cannot protect the quorum. ``gaps``: each cause with its remedy."""
     text = "\n\n".join(gaps)
     headline = Headline(Event.NOT_GUARDED, "the quorum is not guarded")
-    return compose(service, headline, _about(), text, (STATUS, DOCTOR))
+    return compose(service, headline, _build_minimal_state(), text, (STATUS, DOCTOR))
 
 
 def misrouted(service: Sender, cause: str, fix: str) -> Notification:
@@ -296,7 +317,7 @@ def misrouted(service: Sender, cause: str, fix: str) -> Notification:
         "`quorumshift status` instead, because the target groups swap roles."
     )
     headline = Headline(Event.MISROUTED, "traffic is not reaching the right tasks")
-    return compose(service, headline, _about(), text, (STATUS, DOCTOR))
+    return compose(service, headline, _build_minimal_state(), text, (STATUS, DOCTOR))
 
 
 def snapshot_missing(service: Sender, cause: str) -> Notification:
@@ -306,26 +327,30 @@ def snapshot_missing(service: Sender, cause: str) -> Notification:
         "existing daily snapshots are kept until it succeeds."
     )
     headline = Headline(Event.NO_SNAPSHOT, "the daily snapshot has failed")
-    return compose(service, headline, _about(), text, (STATUS,))
+    return compose(service, headline, _build_minimal_state(), text, (STATUS,))
 
 
 def nodes_due(service: Sender, text: str) -> Notification:
-    """Report that voters are due, and why they are not replaced now."""
+    """Report that voters need replacing before AWS stops them, and why that's delayed."""
     return compose(
-        service, Headline(Event.NODES_DUE, "voters must be replaced"), _about(), text, (STATUS,)
+        service,
+        Headline(Event.NODES_DUE, "voters must be replaced"),
+        _build_minimal_state(),
+        text,
+        (STATUS,),
     )
 
 
-def cleaned_up(service: Sender, execution: str, now: str) -> Notification:
-    """Report that the watchdog cleaned up after a failed execution. ``now``: the new state."""
+def cleaned_up(service: Sender, execution: str, current_state: str) -> Notification:
+    """Report that the watchdog cleaned up after a failed execution."""
     text = (
         "The watchdog has cleaned up after the failed execution that was reported earlier: "
-        f"{now}. {CHECK_BY_HAND}"
+        f"{current_state}. {CHECK_BY_HAND}"
     )
     return compose(
         service,
         Headline(Event.CLEANED_UP, "cleaned up"),
-        _about(execution=execution),
+        _build_minimal_state(execution=execution),
         text,
         (STATUS, PLAN),
     )
@@ -340,7 +365,7 @@ def still_waiting(service: Sender, deployment: str, reason: str) -> Notification
         f"Next: Do not stop any voting task. {STUCK_ROLLBACK_ADVICE}."
     )
     headline = Headline(Event.WAITS, "handing the votes back is blocked")
-    return compose(service, headline, _about(deployment), text, (PLAN, STATUS))
+    return compose(service, headline, _build_minimal_state(deployment), text, (PLAN, STATUS))
 
 
 def quorum_lost(service: Sender, lost: LostQuorum) -> Notification:
@@ -357,18 +382,19 @@ def quorum_lost(service: Sender, lost: LostQuorum) -> Notification:
             " Find out why the unreachable voters are not responding. If enough of them recover, "
             "the quorum is restored automatically."
         )
-    return _without_quorum(service, "the Raft cluster has lost its quorum", text)
+    return _compose_outage_notice(service, "the Raft cluster has lost its quorum", text)
 
 
-def _without_quorum(service: Sender, title: str, text: str) -> Notification:
+def _compose_outage_notice(service: Sender, title: str, text: str) -> Notification:
     sender, commands = without_quorum(service), (_RECOVER, STATUS)
-    return compose(sender, Headline(Event.OUTAGE, title), _about(), text, commands)
+    return compose(sender, Headline(Event.OUTAGE, title), _build_minimal_state(), text, commands)
 
 
 def voter_lines(lost: LostQuorum) -> Iterator[str]:
-    """Describe each voter in a line: whether it is reachable, and where its log ends."""
+    """Yield a line for each voter that says whether it responded, and where its log ends. The first
+    of ``lost.answering`` has the longest log."""
     for node in lost.answering:
-        longest = " (the longest known log)" if _as_long(node, lost.answering[0]) else ""
+        longest = " (the longest known log)" if _has_same_log_end(node, lost.answering[0]) else ""
         yield f"{node.address} responded, and its log ends at {log_end(node)}{longest}"
     for node in lost.unreachable:
         state = "is running" if node.ready or node.stopping else "is not ready"
@@ -377,12 +403,13 @@ def voter_lines(lost: LostQuorum) -> Iterator[str]:
         yield f"{node.address} is gone: its task stopped and its disk was deleted"
 
 
-def _as_long(node: Node, longest: Node) -> bool:
+def _has_same_log_end(node: Node, longest: Node) -> bool:
     return log_end(node) == log_end(longest)
 
 
 def for_execution(state: DeployState, name: str, does: str) -> Command:
-    """Build a command for this execution. It works while the execution runs, and later."""
+    """Suggest the subcommand ``name`` with this execution's name as its argument, so that the
+    command still works after the execution has ended. ``does`` describes the command."""
     execution = state.execution.id.rpartition(":")[2]
     return command(name, execution, does)
 
@@ -393,12 +420,14 @@ def revision_names(state: DeployState) -> tuple[str, str]:
     return arn_suffix(old) or "the old revision", arn_suffix(new) or "the new revision"
 
 
-def _about(deployment: str = "", execution: str = "") -> DeployState:
-    """Stand in for the execution's data where a notification is sent without it."""
+def _build_minimal_state(deployment: str = "", execution: str = "") -> DeployState:
+    """Build a state with only these IDs, for a notification that has no execution data."""
     return DeployState(deployment=DeploymentRef(deployment), execution=ExecutionRef(execution))
 
 
-def _facts(state: DeployState, without: Collection[str]) -> list[str]:
+def _format_details(state: DeployState, without: Collection[str]) -> list[str]:
+    """Format the request's and deployment's details as aligned ``label: value`` lines. Empty values
+    and the labels in ``without`` are left out."""
     request = state.known_request
     ignored = ", ".join(state.ignored_alarms)
     rows = {
@@ -422,12 +451,20 @@ def _facts(state: DeployState, without: Collection[str]) -> list[str]:
     return [f"{name + ':':<13}{one_line(value)}" for name, value in shown.items()]
 
 
-def _evidence(state: DeployState) -> list[str]:
-    verified = state.verification or Verification()
-    rows = [("Raft cluster", verified.decision == "proceed", why) for why in verified.reasons[:1]]
-    if verified.copies and verified.decision == "proceed":
-        rows.append(("Copies of the data", True, verified.reasons[-1]))
-    rows += [(name, True, said) for name, said in (state.pre_deploy_results or {}).items()]
+def _format_evidence(state: DeployState) -> list[str]:
+    """Format the pass/fail table of the cluster verification, pre-deploy steps and hooks.
+
+    The verification's first reason is about the cluster's health. If the members' copies of the
+    data were compared, its last reason describes that comparison.
+    """
+    verification = state.verification or Verification()
+    rows = [
+        ("Raft cluster", verification.decision == "proceed", reason)
+        for reason in verification.reasons[:1]
+    ]
+    if verification.copies and verification.decision == "proceed":
+        rows.append(("Copies of the data", True, verification.reasons[-1]))
+    rows += [(name, True, message) for name, message in (state.pre_deploy_results or {}).items()]
     rows += [(check.name, check.passed, check.reason) for check in state.checks]
-    lines = [f"  {name:<22}{pass_or_fail(ok):<6}{one_line(why)}" for name, ok, why in rows]
+    lines = [f"  {name:<22}{pass_or_fail(ok):<6}{one_line(reason)}" for name, ok, reason in rows]
     return ["Evidence:", *lines] if lines else []

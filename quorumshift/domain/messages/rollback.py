@@ -33,7 +33,11 @@ class VersionNames:
 
 
 def revisions_of(state: DeployState) -> VersionNames:
-    """Name the versions by their revisions, for executions that don't store the old image."""
+    """Name the versions by their revisions, for executions that don't store the old image.
+
+    The old digest (``revision.serves``) is added if it differs from the new image's. Generic names
+    are used if a revision is unknown, or if several services were deployed.
+    """
     revision = state.revision
     if not (revision.old and revision.new) or len(state.deployment.services) > 1:
         return VersionNames()

@@ -21,24 +21,28 @@ and "Blocks")."""
 _FENCE = "```"
 _COLUMNS = re.compile(r"^ |  ", re.MULTILINE)
 _LINK = re.compile(r"https://[^\s|]*[^\s|.,;:)]")
-_CUT = "The message is too long for Slack. See the execution history for the rest."
+_TRUNCATION_NOTE = "The message is too long for Slack. See the execution history for the rest."
 
 
 def as_slack(subject: str, message: str) -> dict[str, Any]:
-    """The JSON for an incoming webhook. ``subject`` may be empty.
+    """Build the JSON for an incoming webhook: a bold title, followed by the paragraphs.
 
-    ``text`` in the result is what a phone shows in its notification.
+    Without a ``subject``, the title is the message's first line. The result's ``text`` is what a
+    phone shows in its notification.
     """
-    subject, message = _read_alarm(message) or (subject, message)
+    subject, message = _parse_alarm_message(message) or (subject, message)
     subject, message = one_line(subject), escape_control_characters(message)
     paragraphs = message.strip().split("\n\n")
-    head = (subject or paragraphs[0].partition("\n")[0]).strip() or "(empty message)"
-    if paragraphs[0].strip() == head:
+    heading = (subject or paragraphs[0].partition("\n")[0]).strip() or "(empty message)"
+    if paragraphs[0].strip() == heading:
         paragraphs = paragraphs[1:]
-    title = next(_pieces(head, LONGEST_TEXT - 2))
-    texts = [f"*{title}*", *(text for each in paragraphs for text in _texts(each.strip("\n")))]
+    title = next(_escape_and_split(heading, LONGEST_TEXT - 2))
+    texts = [
+        f"*{title}*",
+        *(text for paragraph in paragraphs for text in _format_paragraph(paragraph.strip("\n"))),
+    ]
     if len(texts) > MOST_BLOCKS:
-        texts = [*texts[: MOST_BLOCKS - 1], _CUT]
+        texts = [*texts[: MOST_BLOCKS - 1], _TRUNCATION_NOTE]
     # Without verbatim, Slack turns an "@channel" in a description into a mention.
     blocks = [
         {"type": "section", "text": {"type": "mrkdwn", "text": text, "verbatim": True}}
@@ -47,23 +51,25 @@ def as_slack(subject: str, message: str) -> dict[str, Any]:
     return {"text": title, "blocks": blocks}
 
 
-def _texts(paragraph: str) -> Iterator[str]:
+def _format_paragraph(paragraph: str) -> Iterator[str]:
+    """Yield a paragraph as Slack sections, leaving room in each for the markup. Indented or aligned
+    text becomes a code block, and other text gets clickable links."""
     if _COLUMNS.search(paragraph):
         plain = paragraph.replace(_FENCE, '"""')
-        for piece in _pieces(plain, LONGEST_TEXT - 2 * len(_FENCE) - 2):
+        for piece in _escape_and_split(plain, LONGEST_TEXT - 2 * len(_FENCE) - 2):
             yield f"{_FENCE}\n{piece}\n{_FENCE}"
         return
-    for piece in _pieces(paragraph, LONGEST_TEXT - 2 * len(_LINK.findall(paragraph))):
+    for piece in _escape_and_split(paragraph, LONGEST_TEXT - 2 * len(_LINK.findall(paragraph))):
         yield _LINK.sub(lambda link: f"<{link[0]}>", piece)
 
 
-def _pieces(text: str, longest: int) -> Iterator[str]:
-    """``text``, escaped, in pieces of at most ``longest`` characters. It is cut between lines, or
-    inside a line that is too long by itself, but never inside an escaped character."""
+def _escape_and_split(text: str, max_length: int) -> Iterator[str]:
+    """Escape ``text``, and yield it in pieces of at most ``max_length`` characters. The text is
+    split between lines, unless a single line is too long."""
     piece = ""
     for line in text.split("\n"):
-        for part in _parts(line, longest):
-            if piece and len(piece) + 1 + len(part) > longest:
+        for part in _escape_and_split_line(line, max_length):
+            if piece and len(piece) + 1 + len(part) > max_length:
                 yield piece
                 piece = part
             else:
@@ -72,25 +78,26 @@ def _pieces(text: str, longest: int) -> Iterator[str]:
         yield piece
 
 
-def _parts(line: str, longest: int) -> Iterator[str]:
+def _escape_and_split_line(line: str, max_length: int) -> Iterator[str]:
+    """Escape a line and split it to fit ``max_length``, but never inside an escape sequence."""
     part = ""
-    for character in map(_escaped, line):
-        if len(part) + len(character) > longest:
+    for character in map(_escape, line):
+        if len(part) + len(character) > max_length:
             yield part
             part = ""
         part += character
     yield part
 
 
-def _escaped(text: str) -> str:
+def _escape(text: str) -> str:
     """Escape the three characters that Slack interprets (API, "Formatting text for app surfaces",
     "Escaping text"), so that no description can notify a whole channel."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
-def _read_alarm(message: str) -> tuple[str, str] | None:
-    """Subject and text of a message that CloudWatch sends when an alarm changes its state, or
-    ``None`` if it is another message."""
+def _parse_alarm_message(message: str) -> tuple[str, str] | None:
+    """Return a readable subject and body for a CloudWatch alarm's JSON notification, or ``None``
+    for any other message."""
     try:
         alarm = json.loads(message)
     except ValueError:
@@ -98,7 +105,7 @@ def _read_alarm(message: str) -> tuple[str, str] | None:
     if not isinstance(alarm, dict) or "AlarmName" not in alarm:
         return None
     link = alarm_page(str(alarm.get("AlarmArn")))
-    said = (alarm.get("AlarmDescription"), alarm.get("NewStateReason"))
-    parts = [str(each) for each in said if each]
+    details = (alarm.get("AlarmDescription"), alarm.get("NewStateReason"))
+    parts = [str(detail) for detail in details if detail]
     parts += [f"Console: {link}"] if link else []
     return f"{alarm.get('NewStateValue') or 'ALARM'}: {alarm['AlarmName']}", "\n\n".join(parts)

@@ -27,6 +27,7 @@ def warn_of_unfinished_release(
         if state.request.is_rollback and result is not ExecutionResult.DEPLOYED:
             continue  # an earlier attempt at this rollback
         status = _describe_status(result, state)
+        # Don't warn if the release may be serving, or if its starting revision no longer is.
         if not status or state.revision.old not in ("", serving):
             return []
         old, new = (arn_suffix(arn) for arn in (serving, target))
@@ -45,7 +46,7 @@ def _changes_version(state: DeployState) -> bool:
     request, revision = state.known_request, state.revision
     if request is None:
         return False
-    if revision.new:
+    if revision.new:  # ``moved`` means that the same revision's tag now points to another image
         return revision.new != revision.old or bool(revision.moved)
     names_revision = request.task_definition not in (None, CURRENT)
     return request.has_image or names_revision or bool(request.apply_settings)

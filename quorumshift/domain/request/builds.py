@@ -12,13 +12,10 @@ from quorumshift.domain.log_excerpt import quote_lines
 class BuildStatus:
     """The status of a build.
 
-    ``id``: the build's.
-    ``running``: it has not ended.
-    ``succeeded``: it has succeeded.
     ``commit``: the commit that was checked out; empty before that.
     ``image``: the image that was pushed, with its digest; empty before that.
     ``phase``: the phase that it is in, or in which it failed.
-    ``said``: why it failed.
+    ``failure_reason``: why it failed.
     ``log``: a link to its log.
     ``log_tail``: the last lines of its output, if it has failed.
     """
@@ -35,28 +32,26 @@ class BuildStatus:
 
 
 def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
-    """Whether the image is ready.
+    """Return ``True`` if the image is ready, or ``False`` if the build needs more time.
 
-    ``commit``: the commit that was requested, perhaps shortened.
-    ``waited``, ``deadline``: seconds.
-
-    Raises ``BuildFailed`` if there will be no image, or if another commit was built: a branch or a
-    tag may have the name of a commit.
+    ``commit`` is the requested SHA, which may be abbreviated. ``waited`` and ``deadline`` are in
+    seconds. Raises ``BuildFailed`` if there will be no image, or if another commit was built, which
+    can happen when a branch or tag is named like a SHA.
     """
     if build.running and waited < deadline:
         return False
     if build.running:
-        raise _failed(build, f"the build timed out after {waited // 60} minutes")
+        raise _create_build_error(build, f"the build timed out after {waited // 60} minutes")
     if not build.succeeded:
-        raise _failed(build, build.said)
+        raise _create_build_error(build, build.said)
     if not build.commit.startswith(commit):
-        raise _failed(
+        raise _create_build_error(
             build,
             f"CodeBuild checked out {build.commit or 'an unknown commit'} instead of {commit}; "
             "use the full 40-character commit SHA",
         )
     if not build.image:
-        raise _failed(
+        raise _create_build_error(
             build,
             "the build succeeded but did not report an image; deploy the stack again to restore "
             "the buildspec",
@@ -64,11 +59,11 @@ def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
     return True
 
 
-def _failed(build: BuildStatus, why: str) -> BuildFailed:
+def _create_build_error(build: BuildStatus, reason: str) -> BuildFailed:
     quoted = quote_lines(build.log_tail)
     output = f"Its output ends with:\n{quoted}" if quoted else ""
     where = f"at {build.log}" if build.log else "in the CodeBuild console"
     return BuildFailed(
-        f"build {build.id} did not produce an image (phase {build.phase}): {why.rstrip('.')}. "
+        f"build {build.id} did not produce an image (phase {build.phase}): {reason.rstrip('.')}. "
         f"{output}See the build log {where}"
     )

@@ -13,29 +13,29 @@ PENDING_IMAGE = "quorumshift.invalid/image:pending"
 Nobody can publish an image under this name: RFC 2606 reserves the domain."""
 
 
-def find_containers(contents: Mapping[str, Any], image: str) -> tuple[str, ...]:
+def find_containers(definition: Mapping[str, Any], image: str) -> tuple[str, ...]:
     """Return the names of the containers that have exactly this image."""
-    containers = contents["containerDefinitions"]
-    return tuple(one["name"] for one in containers if one.get("image") == image)
+    containers = definition["containerDefinitions"]
+    return tuple(container["name"] for container in containers if container.get("image") == image)
 
 
-def set_image(contents: Mapping[str, Any], names: Collection[str], image: str) -> dict[str, Any]:
+def set_image(definition: Mapping[str, Any], names: Collection[str], image: str) -> dict[str, Any]:
     """Return a copy of a task definition in which the named containers have this image."""
     containers = [
-        one | {"image": image} if one["name"] in names else one
-        for one in contents["containerDefinitions"]
+        container | {"image": image} if container["name"] in names else container
+        for container in definition["containerDefinitions"]
     ]
-    return {**contents, "containerDefinitions": containers}
+    return {**definition, "containerDefinitions": containers}
 
 
-def warn_of_old_sidecars(contents: Mapping[str, Any], image: str, alias: str | None) -> list[str]:
+def warn_of_old_sidecars(definition: Mapping[str, Any], image: str, alias: str | None) -> list[str]:
     """Return a warning if containers keep a different image from the repository of the new
     ``image``. ``alias`` is the new image as the request spelled it."""
     names = [
-        one["name"]
-        for one in contents["containerDefinitions"]
-        if one.get("image") not in (image, alias, None)
-        and repository_of(one["image"]) == repository_of(image)
+        container["name"]
+        for container in definition["containerDefinitions"]
+        if container.get("image") not in (image, alias, None)
+        and repository_of(container["image"]) == repository_of(image)
     ]
     if not names:
         return []

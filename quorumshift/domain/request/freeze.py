@@ -16,16 +16,16 @@ _DAY = "|".join(DAYS)
 _TIME = r"(?:[01]\d|2[0-3]):[0-5]\d"
 _WEEKLY = re.compile(rf"({_DAY}) ({_TIME}) - ({_DAY}) ({_TIME})")
 _ONCE = re.compile(rf"(\d{{4}}-\d\d-\d\d)(?: ({_TIME}))? - (\d{{4}}-\d\d-\d\d)(?: ({_TIME}))?")
-_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_TYPED_DAY = r"([a-z]{3,9})\.?|(\d{4}-\d\d-\d\d)"
-_TYPED_TIME = r"(\d\d?):(\d\d)(?::00)?"
-_TYPED = re.compile(
-    rf"(?:{_TYPED_DAY})(?:,?[ t]?{_TYPED_TIME})?"
-    rf"(?:(?: ?[-\u2010-\u2015\u2212] ?| to )(?=.)(?:{_TYPED_DAY})?(?:,?[ t]?{_TYPED_TIME})?)?"
+_FULL_DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_LENIENT_DAY = r"([a-z]{3,9})\.?|(\d{4}-\d\d-\d\d)"
+_LENIENT_TIME = r"(\d\d?):(\d\d)(?::00)?"
+_LENIENT_PERIOD = re.compile(
+    rf"(?:{_LENIENT_DAY})(?:,?[ t]?{_LENIENT_TIME})?"
+    rf"(?:(?: ?[-\u2010-\u2015\u2212] ?| to )(?=.)(?:{_LENIENT_DAY})?(?:,?[ t]?{_LENIENT_TIME})?)?"
 )
 _WEEK = timedelta(days=7)
-_MONDAY = datetime(2024, 1, 1)
-"""A Monday at midnight."""
+_REFERENCE_MONDAY = datetime(2024, 1, 1)
+"""The start of the arbitrary week in which weekly freezes are represented."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,19 +39,23 @@ class Freeze:
     def until(self, now: datetime) -> datetime | None:
         """Return when the freeze ends, if it is in effect ``now``. Both are local times."""
         ends = self.ends
-        if self.weekly:
+        if self.weekly:  # move to the latest occurrence that has begun
             ends += ((now - self.begins) // _WEEK) * _WEEK
         begins = ends - (self.ends - self.begins)
         return ends if begins <= now < ends else None
 
 
 def clean_freeze(text: str) -> str:
-    """Normalise a freeze as typed, also for an earlier release, to the form that ``parse_freeze``
-    reads. Returns ``text`` unchanged if it is ambiguous."""
-    found = _TYPED.fullmatch(" ".join(text.lower().split()))
-    if not found:
+    """Rewrite a loosely written freeze in the strict form that ``parse_freeze`` and earlier
+    releases read. For example, ``saturday to sunday`` becomes ``Sat 00:00 - Mon 00:00``.
+
+    An end time that's missing or 24:00 includes the whole last day. Unrecognized or ambiguous text
+    is returned unchanged.
+    """
+    match = _LENIENT_PERIOD.fullmatch(" ".join(text.lower().split()))
+    if not match:
         return text
-    day, date, hour, minute, last_day, last_date, last_hour, last_minute = found.groups()
+    day, date, hour, minute, last_day, last_date, last_hour, last_minute = match.groups()
     begins = f"{int(hour):02}:{minute}" if hour else ""
     ends = f"{int(last_hour):02}:{last_minute}" if last_hour else ""
     if not (last_day or last_date):  # within one day
@@ -61,23 +65,28 @@ def clean_freeze(text: str) -> str:
     ends = "" if ends == "24:00" else ends
     if date and last_date:
         return f"{f'{date} {begins}'.strip()} - {last_date} {ends}".strip()
-    days = [at for word in (day, last_day) for at in range(7) if _NAMES[at].startswith(word or "-")]
+    days = [
+        index
+        for word in (day, last_day)
+        for index in range(7)
+        if _FULL_DAY_NAMES[index].startswith(word or "-")
+    ]
     if len(days) != 2:
         return text
-    last = days[1] if ends else (days[1] + 1) % 7
-    return f"{DAYS[days[0]]} {begins or '00:00'} - {DAYS[last]} {ends or '00:00'}"
+    end_day = days[1] if ends else (days[1] + 1) % 7
+    return f"{DAYS[days[0]]} {begins or '00:00'} - {DAYS[end_day]} {ends or '00:00'}"
 
 
 def parse_freeze(text: str) -> Freeze:
     """Parse one freeze. Raises ``ValueError`` with the expected form."""
     if weekly := _WEEKLY.fullmatch(text.strip()):
-        begins, ends = (_in_week(*weekly.group(at, at + 1)) for at in (1, 3))
+        begins, ends = (_parse_weekly_time(*weekly.group(group, group + 1)) for group in (1, 3))
         if begins == ends:
             raise ValueError(f"{text!r} starts and ends at the same time")
         return Freeze(begins, ends if ends > begins else ends + _WEEK, weekly=True)
     if once := _ONCE.fullmatch(text.strip()):
-        begins, ends = (_on_day(*once.group(at, at + 1)) for at in (1, 3))
-        if not once[4]:
+        begins, ends = (_parse_date_time(*once.group(group, group + 1)) for group in (1, 3))
+        if not once[4]:  # without an end time, the whole last day is included
             ends += timedelta(days=1)
         if ends <= begins:
             raise ValueError(f"{text!r} ends before it begins")
@@ -89,11 +98,11 @@ def parse_freeze(text: str) -> Freeze:
 
 
 def frozen_until(freezes: Iterable[Freeze], now: datetime) -> datetime | None:
-    """Return the local time at which deployments are allowed again; ``None`` if they are now.
-    Adjacent freezes count as one."""
-    every, end = tuple(freezes), now
-    for _ in range((len(every) + 1) ** 2):  # more can only mean that there is no end
-        later = max((one.until(end) or end for one in every), default=end)
+    """Return the local time at which deployments are allowed again, or ``None`` if they're allowed
+    now. Adjacent and overlapping freezes count as one."""
+    periods, end = tuple(freezes), now
+    for _ in range((len(periods) + 1) ** 2):  # bounded, because weekly freezes may never end
+        later = max((period.until(end) or end for period in periods), default=end)
         if later == end:
             break
         end = later
@@ -101,27 +110,28 @@ def frozen_until(freezes: Iterable[Freeze], now: datetime) -> datetime | None:
 
 
 def why_frozen(freezes: str, zone: str, now: float) -> str:
-    """Describe the freeze in effect ``now`` (epoch seconds); empty if there is none. ``freezes``:
-    separated by semicolons."""
+    """Describe the freeze in effect ``now`` (epoch seconds), or return an empty string. ``freezes``
+    is a list separated by semicolons. An unavailable time zone counts as a freeze."""
     if not freezes:
         return ""
     from zoneinfo import ZoneInfo, ZoneInfoNotFoundError  # most services have no use for it
 
     try:
-        here = UTC if zone == "UTC" else ZoneInfo(zone)
-        local = datetime.fromtimestamp(now, here).replace(tzinfo=None)
+        time_zone = UTC if zone == "UTC" else ZoneInfo(zone)
+        local_now = datetime.fromtimestamp(now, time_zone).replace(tzinfo=None)
     except ZoneInfoNotFoundError:  # the system has no time zones
         return f"time zone {zone} is not available on this system; specify deployment.freeze in UTC"
-    end = frozen_until(map(parse_freeze, freezes.split("; ")), local)
+    end = frozen_until(map(parse_freeze, freezes.split("; ")), local_now)
     return f"deployments are frozen until {end:%a %Y-%m-%d %H:%M} ({zone})" if end else ""
 
 
-def _in_week(day: str, time: str) -> datetime:
+def _parse_weekly_time(day: str, time: str) -> datetime:
+    """Return this weekday and ``HH:MM`` time as a moment in the reference week."""
     hours, minutes = map(int, time.split(":"))
-    return _MONDAY + timedelta(days=DAYS.index(day), hours=hours, minutes=minutes)
+    return _REFERENCE_MONDAY + timedelta(days=DAYS.index(day), hours=hours, minutes=minutes)
 
 
-def _on_day(day: str, time: str | None) -> datetime:
+def _parse_date_time(day: str, time: str | None) -> datetime:
     if day.startswith("9999"):  # no week can be added to its last days
         raise ValueError(f"{day} is too far in the future; use an earlier year")
     try:

@@ -1,8 +1,8 @@
 """Decides which images and revisions may be deployed.
 
-Everybody who may start a deployment may name an image, and the image that runs gets the service's
-secrets. So only images of the service's own repository are allowed, and of those in ``[images]
-allow``.
+Anyone who can start a deployment can choose the image, and that image gets the service's secrets.
+So an image must come from the service's own repository (``own_uri``), or from a repository in
+``[images] allow``.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import ImageReference, parse_image
 from quorumshift.domain.text import and_list
 
-_HUB = "docker.io"
+_DOCKER_HUB = "docker.io"
 """The registry of a reference that names none, for every container runtime."""
 _RESTORING = "ACTIVATING"
 _ECR = re.compile(
@@ -36,60 +36,66 @@ class EcrRegistry:
 
     @property
     def host(self) -> str:
-        """One name for all of its hosts, to compare them. Do not connect to it."""
+        """The canonical host name, for comparing registries. Don't connect to it."""
         return f"{self.account}.dkr.ecr.{self.region}.amazonaws.com"
 
 
 def private_registry(host: str) -> EcrRegistry | None:
-    """The registry with this host; ``None``: it is not a private one of Amazon ECR."""
-    found = _ECR.fullmatch(host)
-    return EcrRegistry(found["account"], found["region"] or found["dual"]) if found else None
+    """Return the private ECR registry that has this host name, or ``None`` for any other host."""
+    match = _ECR.fullmatch(host)
+    return EcrRegistry(match["account"], match["region"] or match["dual"]) if match else None
 
 
 def as_pulled(image: str) -> ImageReference:
-    """Parse a task definition's image as a container runtime does: without a registry it is Docker
-    Hub's. Raises ``InvalidRequest``, also for an image without a tag: that means ``latest``, which
-    changes."""
+    """Parse a task definition's image as a container runtime does, defaulting to Docker Hub.
+
+    Raises ``InvalidRequest`` if the image is invalid or has no tag or digest, because the implied
+    ``latest`` can change.
+    """
     head, slash, _ = image.partition("/")
     if slash and ("." in head or ":" in head or head == "localhost"):
         return parse_image(image)
     try:
-        found = parse_image(f"{_HUB}/{image}" if slash else f"{_HUB}/library/{image}")
+        reference = parse_image(
+            f"{_DOCKER_HUB}/{image}" if slash else f"{_DOCKER_HUB}/library/{image}"
+        )
     except InvalidRequest:
         raise InvalidRequest(
             f"image: the task definition's Docker Hub image {image[:120]!r} has no valid tag or "
             "digest; register a revision that uses <registry>/<name>@sha256:…"
         ) from None
-    return found
+    return reference
 
 
 def with_tag(image: str) -> str:
-    """Return a task definition's image with the tag that a container runtime assumes."""
+    """Add ``:latest`` to an image that has no tag or digest, as a container runtime does."""
     return image if re.search(r"[:@][^/]*$", image) else f"{image}:latest"
 
 
 def is_allowed_on_hub(image: str, allow: Sequence[str]) -> bool:
     """Whether a request's image has a name without a registry, and ``allow`` has that repository
     of Docker Hub. Raises ``InvalidRequest``."""
-    asked = parse_image(image)
-    return bool(asked.name) and not asked.registry and is_allowed(as_pulled(image), "", allow)
+    reference = parse_image(image)
+    return (
+        bool(reference.name) and not reference.registry and is_allowed(as_pulled(image), "", allow)
+    )
 
 
-def complete(image: str, own: str) -> ImageReference:
-    """Parse a request's image. ``own``: URI of the service's repository, which is added to a tag, a
-    digest or a name alone. Raises ``InvalidRequest``."""
-    asked = parse_image(image)
-    registry, _, name = own.partition("/")
-    if not asked.registry and asked.name not in ("", name):
+def complete(image: str, own_uri: str) -> ImageReference:
+    """Parse a request's image, filling in a missing registry or name from the service's own
+    repository. Raises ``InvalidRequest``."""
+    reference = parse_image(image)
+    registry, _, name = own_uri.partition("/")
+    if not reference.registry and reference.name not in ("", name):
         raise InvalidRequest(
-            f"image: {image!r} has no registry and does not match this service's repository {own}; "
+            f"image: {image!r} has no registry and does not match this service's repository {own_uri}; "
             "use the full image URI"
         )
-    return replace(asked, registry=asked.registry or registry, name=asked.name or name)
+    return replace(reference, registry=reference.registry or registry, name=reference.name or name)
 
 
 def repository(reference: ImageReference) -> str:
-    """``host/name``, to compare repositories."""
+    """Return the image's repository as a canonical ``host/name``, for comparisons."""
     private = private_registry(reference.registry)
     return f"{private.host if private else reference.registry.lower()}/{reference.name}"
 
@@ -103,42 +109,46 @@ def repository_of(image: str) -> str:
         return ""
 
 
-def is_own(reference: ImageReference, own: str) -> bool:
+def is_own(reference: ImageReference, own_uri: str) -> bool:
     """Whether an image is from the service's own repository (URI), by any of its hosts."""
-    return repository(reference) == _plain(own)
+    return repository(reference) == _normalize_host(own_uri)
 
 
-def is_allowed(reference: ImageReference, own: str, allow: Sequence[str]) -> bool:
-    """Whether an image's repository is ``own``, or in ``allow``. An entry there is
-    ``registry/name``, or ``registry/…/*`` for all repositories below."""
-    asked = repository(reference)
-    return asked == _plain(own) or any(_covers(_plain(one), asked) for one in allow)
+def is_allowed(reference: ImageReference, own_uri: str, allow: Sequence[str]) -> bool:
+    """Whether an image is from the service's own repository or one in ``allow``. An entry there is
+    ``registry/name``, or ``registry/…/*`` for every repository with that prefix."""
+    image_repository = repository(reference)
+    return image_repository == _normalize_host(own_uri) or any(
+        _matches_allow_entry(_normalize_host(entry), image_repository) for entry in allow
+    )
 
 
-def refuse_stranger(reference: ImageReference, image: str, own: str, allow: Sequence[str]) -> None:
+def refuse_stranger(
+    reference: ImageReference, image: str, own_uri: str, allow: Sequence[str]
+) -> None:
     """Raises ``InvalidRequest`` if the repository is not allowed."""
-    if is_allowed(reference, own, allow):
+    if is_allowed(reference, own_uri, allow):
         return
     raise InvalidRequest(
         f"image: {image!r} is in repository {repository(reference)}, but this service only allows "
-        f"images from {', '.join((own, *allow))}. Push the image to an allowed repository, or add "
+        f"images from {', '.join((own_uri, *allow))}. Push the image to an allowed repository, or add "
         "its repository to [images] allow in quorumshift.toml and deploy the stack"
     )
 
 
-def refuse_unpinned(reference: ImageReference, image: str, own: str) -> None:
-    """Raises ``InvalidRequest`` for a tag whose digest cannot be looked up, because the tag may
-    change between the first task and the last."""
-    if reference.digest or is_own(reference, own):
+def refuse_unpinned(reference: ImageReference, image: str, own_uri: str) -> None:
+    """Raise ``InvalidRequest`` for an image outside the service's repository that has no digest. We
+    can't resolve its tag, which could move between the first task's start and the last's."""
+    if reference.digest or is_own(reference, own_uri):
         return
     raise InvalidRequest(
-        f"image: cannot look up the digest of {image!r} because the image is not in {own}; specify "
+        f"image: cannot look up the digest of {image!r} because the image is not in {own_uri}; specify "
         f"it as {reference.registry}/{reference.name}@sha256:…"
     )
 
 
 def digest_of(image: str) -> str:
-    """Return the digest that a reference names; empty: it names a tag."""
+    """Return the digest in an image reference, or an empty string if it has none."""
     return image.partition("@")[2]
 
 
@@ -148,9 +158,10 @@ def with_digest(image: str, digest: str) -> str:
 
 
 def is_mutable(tag: str, mutability: str, exclusions: Sequence[str]) -> bool:
-    """Whether a push can move this tag. ``mutability``: the repository's, which the tags that match
-    one of ``exclusions`` have reversed (ECR API Reference, PutImageTagMutability)."""
-    excluded = any(fnmatch.fnmatchcase(tag, one) for one in exclusions)
+    """Whether a push can move this tag. With a ``…_WITH_EXCLUSION`` setting, the repository's
+    ``mutability`` is reversed for tags that match ``exclusions`` (ECR API Reference,
+    PutImageTagMutability)."""
+    excluded = any(fnmatch.fnmatchcase(tag, pattern) for pattern in exclusions)
     return mutability.startswith("IMMUTABLE") == (excluded and mutability.endswith("EXCLUSION"))
 
 
@@ -174,14 +185,19 @@ def refuse_archived(reference: ImageReference, image: str, digest: str, status: 
         )
 
 
-def _plain(entry: str) -> str:
+def _normalize_host(entry: str) -> str:
+    """Make the host in a repository URI or an ``allow`` entry canonical, for comparisons."""
     host, slash, path = entry.partition("/")
     private = private_registry(host)
     return f"{private.host if private else host.lower()}{slash}{path}"
 
 
-def _covers(entry: str, asked: str) -> bool:
-    return asked.startswith(entry[:-1]) if entry.endswith("/*") else asked == entry
+def _matches_allow_entry(entry: str, image_repository: str) -> bool:
+    return (
+        image_repository.startswith(entry[:-1])
+        if entry.endswith("/*")
+        else image_repository == entry
+    )
 
 
 def lacking(needed: Mapping[str, str], variables: Mapping[str, str]) -> list[str]:
@@ -193,13 +209,14 @@ def lacking(needed: Mapping[str, str], variables: Mapping[str, str]) -> list[str
 def why_self_promoting(
     revision: str, needed: Mapping[str, str], variables: Mapping[str, str]
 ) -> str:
-    """Return the refusal if the nodes would promote themselves, else empty. It quotes none of the
-    container's ``variables``."""
-    marks = [f"{name}={needed[name]}" for name in lacking(needed, variables)]
-    if not marks:
+    """Return an error message if a revision lacks the environment variables ``needed`` to stop new
+    nodes from promoting themselves, or else an empty string. The message never quotes the
+    container's own ``variables``."""
+    assignments = [f"{name}={needed[name]}" for name in lacking(needed, variables)]
+    if not assignments:
         return ""
     return (
-        f"{revision} does not set {and_list(marks)}, so new nodes would become voters before they "
+        f"{revision} does not set {and_list(assignments)}, so new nodes would become voters before they "
         "are tested, and a rollback would stop voters. Register a revision that sets this in the "
         "container's environment variables, then run `quorumshift deploy --task-definition "
         "REVISION`"

@@ -9,7 +9,7 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import TrafficStep
 
-_HIDDEN = ("environment",)
+_HIDDEN_KEYS = ("environment",)
 """Values below these keys are not shown, because operators put secrets there, although they should
 not."""
 _MISSING = object()
@@ -20,7 +20,7 @@ _DEFAULTS: dict[str, Any] = {"cpu": 0, "essential": True, "protocol": "tcp"}
 class Change:
     """One difference.
 
-    ``what``: the place, with dots between its parts and containers by their names.
+    ``what``: the setting's dotted path, in which containers appear by name.
     ``before``: the old value as text; ``None``: there was none; ``…``: it is not shown.
     ``after``: the new value, in the same way.
     """
@@ -31,65 +31,74 @@ class Change:
 
 
 def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
-    """All differences, sorted by place. Both revisions are in the form that RegisterTaskDefinition
-    takes."""
-    return tuple(_differences("", _without_defaults(before), _without_defaults(after)))
+    """List the differences between two RegisterTaskDefinition inputs, sorted by path."""
+    return tuple(_find_differences("", _without_defaults(before), _without_defaults(after)))
 
 
 def _without_defaults(value: Any) -> Any:
-    """Drop what ECS fills in when it registers a revision, so that a file compares with one."""
+    """Recursively drop the defaults and empty collections that ECS adds when it registers a
+    revision, so that a local file can be compared with a registered revision."""
     if isinstance(value, list):
-        return [_without_defaults(one) for one in value]
+        return [_without_defaults(item) for item in value]
     if not isinstance(value, Mapping):
         return value
-    usual = _DEFAULTS | {"hostPort": value.get("containerPort")}
+    defaults = _DEFAULTS | {"hostPort": value.get("containerPort")}
     return {
-        key: _without_defaults(one)
-        for key, one in value.items()
-        if one not in ([], {}) and one != usual.get(key, _MISSING)
+        key: _without_defaults(item)
+        for key, item in value.items()
+        if item not in ([], {}) and item != defaults.get(key, _MISSING)
     }
 
 
-def _differences(where: str, before: Any, after: Any) -> Iterator[Change]:
+def _find_differences(path: str, before: Any, after: Any) -> Iterator[Change]:
+    """Yield the changes at or below the dotted ``path``. Objects and lists of named objects are
+    compared member by member, and anything else as a whole."""
     if before == after:
         return
-    one, other = _named(before), _named(after)
+    old_members, new_members = _index_by_name(before), _index_by_name(after)
     if isinstance(before, list) or isinstance(after, list):  # a missing list counts as an empty one
-        one, other = (
-            _named([] if before is _MISSING else before),
-            _named([] if after is _MISSING else after),
+        old_members, new_members = (
+            _index_by_name([] if before is _MISSING else before),
+            _index_by_name([] if after is _MISSING else after),
         )
-    if one is None or other is None:
-        hidden = any(part in _HIDDEN for part in where.split("."))
-        yield Change(where, _text(before, hidden), _text(after, hidden))
+    if old_members is None or new_members is None:
+        hidden = any(part in _HIDDEN_KEYS for part in path.split("."))
+        yield Change(path, _format_value(before, hidden), _format_value(after, hidden))
         return
-    for key in sorted({*one, *other}):
-        place = f"{where}.{key}".removeprefix(".").removeprefix("containerDefinitions.")
-        yield from _differences(place, one.get(key, _MISSING), other.get(key, _MISSING))
+    for key in sorted({*old_members, *new_members}):
+        child_path = f"{path}.{key}".removeprefix(".").removeprefix("containerDefinitions.")
+        yield from _find_differences(
+            child_path, old_members.get(key, _MISSING), new_members.get(key, _MISSING)
+        )
 
 
-def _named(value: Any) -> dict[str, Any] | None:
-    """The members of an object, or of a list of objects with names, by name; ``None``: it is
-    neither."""
+def _index_by_name(value: Any) -> dict[str, Any] | None:
+    """Convert an object or a list of named objects to a dictionary, and anything else to
+    ``None``."""
     if isinstance(value, Mapping):
         return dict(value)
-    if isinstance(value, list) and all(isinstance(one, Mapping) and "name" in one for one in value):
-        return {str(one["name"]): _member(one) for one in value}
+    if isinstance(value, list) and all(
+        isinstance(entry, Mapping) and "name" in entry for entry in value
+    ):
+        return {str(entry["name"]): _strip_name(entry) for entry in value}
     return None
 
 
-def _member(one: Mapping[str, Any]) -> Any:
-    rest = {key: item for key, item in one.items() if key != "name"}
+def _strip_name(entry: Mapping[str, Any]) -> Any:
+    """Return an entry without its name. An environment variable or secret becomes just its
+    value."""
+    rest = {key: item for key, item in entry.items() if key != "name"}
     return next(iter(rest.values())) if [*rest] in (["value"], ["valueFrom"]) else rest
 
 
-def _text(value: Any, hidden: bool) -> str | None:
+def _format_value(value: Any, hidden: bool) -> str | None:
+    """Format a value for display, masking possible secrets. A missing or empty one is ``None``."""
     if value is _MISSING or value in ([], {}):
         return None
     if hidden:
         return "…"
     if isinstance(value, Mapping):  # such as a whole container
-        value = {key: "…" if key in _HIDDEN else item for key, item in value.items()}
+        value = {key: "…" if key in _HIDDEN_KEYS else item for key, item in value.items()}
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
@@ -110,8 +119,8 @@ class Preview:
     ``approve``: where it waits for an approval.
     ``replaces``: the running deployment that is preempted; empty: none.
     ``refusals``: why the deployment would be refused now.
-    ``notes``: what else to know.
-    ``warnings``: where it may differ from what was meant.
+    ``notes``: additional information for the operator.
+    ``warnings``: ways in which the deployment may not do what the operator intended.
     ``account``: the id of the AWS account.
     ``region``: the AWS region.
     ``asked``: what to deploy, as it was typed.

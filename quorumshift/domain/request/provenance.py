@@ -37,7 +37,8 @@ class TaggedRevision:
 
     @property
     def is_from_stack(self) -> bool:
-        """Whether our stack registered it. Other tools copy the tags when they change the image."""
+        """Whether our stack registered this revision. The image must match ``STACK_TAG``, because
+        other tools copy the tags when they register a revision with a new image."""
         return STACK_TAG in self.tags and self.image.endswith(f":{self.tags[STACK_TAG]}")
 
 

@@ -1,6 +1,8 @@
-"""The input of the state machine ``deploy``: what to deploy.
+"""Parses and validates a *request*: the ``deploy`` state machine's input, which says what to
+deploy.
 
-It never says where. Cluster, service and deployment group only come from the configuration.
+A request can't choose the cluster, service or deployment group. Those come from the configuration.
+The parsing and validation functions raise ``InvalidRequest``.
 """
 
 from __future__ import annotations
@@ -17,8 +19,8 @@ from quorumshift.domain.request.safeguards import Safeguards
 from quorumshift.domain.serialization import from_json
 
 LONGEST_DESCRIPTION = 200
-"""CodeDeploy takes 256 characters; the rest is for the execution's mark."""
-_LONGEST_TEXT = 256
+"""CodeDeploy accepts 256 characters, and the rest is reserved for the deployment's metadata."""
+_MAX_TEXT_LENGTH = 256
 
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
@@ -26,7 +28,7 @@ KEYS = (
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms", "allowDegraded"),
 )
-_WEAKENING = (
+_OVERRIDE_KEYS = (
     *("ignoreAlarms", "ignoreFiringAlarms", "overrideFreeze", "skipSnapshot", "skipBake"),
     *("allowDegraded", "skipPreDeploy"),
 )
@@ -83,12 +85,12 @@ class Request:
     ``image``: an image to deploy.
     ``task_definition``: a revision to deploy.
     ``description``: a line for the operator.
-    ``initiator``: who asks.
+    ``initiator``: who requested the deployment.
     ``when_busy``: what to do while another deployment runs.
     ``ignore_alarms``: no alarm stops the deployment.
     ``irreversible``: the revision that serves cannot read what the new one stores.
     ``approval``: where it waits for an approval.
-    ``override_freeze``: why it is deployed although nothing new should be now.
+    ``override_freeze``: the reason for deploying during a freeze.
     ``skip_snapshot``: the cluster's data are not saved before it.
     ``as_served``: the revision gets the digest that it served, even if its tag has moved.
     ``apply_settings``: deploy the task settings of the stack's latest revision.
@@ -134,7 +136,8 @@ class Request:
 
     @property
     def goes_back(self) -> bool:
-        """Whether the request can only mean a rollback."""
+        """Whether the request asks for the previous revision or ignores all alarms, which only a
+        rollback may do."""
         return self.task_definition == PREVIOUS or self.ignore_alarms
 
     @property
@@ -171,11 +174,11 @@ class Request:
             return FOLLOWS
         if self.restart:
             return f"a new task for {self.restart}"
-        where = f" in {self.task_definition}" if self.task_definition else ""
+        in_revision = f" in {self.task_definition}" if self.task_definition else ""
         if self.source:
-            return f"commit {self.source.commit} of {self.source.repository}{where}"
+            return f"commit {self.source.commit} of {self.source.repository}{in_revision}"
         if self.image:
-            return f"image {self.image}{where}"
+            return f"image {self.image}{in_revision}"
         if self.apply_settings:
             return "the pending settings"
         return f"task definition {self.task_definition or CURRENT}"
@@ -183,11 +186,9 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class ImageReference:
-    """The parts of ``registry/name:tag@digest``. Each field is the part of that name; empty:
-    missing.
+    """The parts of ``registry/name:tag@digest``. A missing part is an empty string.
 
-    Without ``registry`` it is an image of the service's own repository. Then ``name`` may be
-    missing too, and only a tag or a digest is left.
+    An image without a registry is in the service's own repository, and may be just a tag or digest.
     """
 
     registry: str
@@ -197,7 +198,7 @@ class ImageReference:
 
 
 def parse_request(
-    value: Any,
+    document: Any,
     default_config: str,
     *,
     irreversible: bool = False,
@@ -205,53 +206,57 @@ def parse_request(
     check_strategy: Callable[[str], object] = str,
     minutes: int | None = None,
 ) -> Request:
-    """Read an execution's input. ``default_config``, ``irreversible`` and ``approval`` hold for a
-    request that does not say otherwise. ``check_strategy``: the engine's. ``minutes``: what the
-    deadline leaves for the traffic; ``None``: any time.
+    """Validate an execution's input. Raises ``InvalidRequest`` with the key, the value and the fix.
 
-    Raises ``InvalidRequest`` with the key, the value and the fix.
+    ``default_config``, ``irreversible`` and ``approval`` are the configured defaults.
+    ``check_strategy`` raises ``ValueError`` for a strategy that the engine doesn't support.
+    ``minutes`` is the time that the deadline leaves for the traffic shift, if there's a limit.
     """
-    if not isinstance(value, dict):
+    if not isinstance(document, dict):
         raise InvalidRequest(
-            f"the input must be a JSON object, not {_kind(value)}; use {{}} or a request such as "
+            f"the input must be a JSON object, not {_describe_json_type(document)}; use {{}} or a request such as "
             f'{{"taskDefinition": "previous"}}'
         )
-    _refuse_unknown(value, KEYS, "")
-    _refuse_several(value)
-    value = _narrow_alarm_override(value)
-    _refuse_unwatched(value)
-    _only_to_go_back(value, "skipSnapshot", "decide to skip the snapshot")
-    _only_to_go_back(value, "asServed", "decide to roll back")
-    _only_to_go_back(value, "skipBake", "decide to skip the bake")
+    _reject_unknown_keys(document, KEYS, "")
+    _reject_conflicting_targets(document)
+    document = _narrow_alarm_override(document)
+    _validate_ignore_alarms(document)
+    _allow_only_in_rollback(document, "skipSnapshot", "decide to skip the snapshot")
+    _allow_only_in_rollback(document, "asServed", "decide to roll back")
+    _allow_only_in_rollback(document, "skipBake", "decide to skip the bake")
     return Request(
-        deployment_config=_config(value, check_strategy, minutes) or default_config,
-        source=_source(value),
-        image=_image(value),
-        task_definition=_task_definition(value),
-        description=_text(value, "description", LONGEST_DESCRIPTION) or "",
-        initiator=_text(value, "initiator", _LONGEST_TEXT) or "",
-        when_busy=_when_busy(value),
-        ignore_alarms=(unwatched := _flag(value, "ignoreAlarms")),
-        irreversible=_flag(value, "irreversible", default=irreversible and not unwatched),
-        approval=_approval(value.get("approval", bool(approval)), approval),
-        override_freeze=_text(value, "overrideFreeze", LONGEST_DESCRIPTION) or "",
-        skip_snapshot=_flag(value, "skipSnapshot"),
-        apply_settings=_flag(value, "applySettings") or None,
-        as_served=_flag(value, "asServed"),
-        skip_bake=_flag(value, "skipBake") or None,
-        every_node=_flag(value, "everyNode") or None,
-        ignore_firing_alarms=_flag(value, "ignoreFiringAlarms") or None,
-        allow_degraded=_flag(value, "allowDegraded") or None,
-        update_sidecars=_read_update_sidecars(value) or None,
-        skip_pre_deploy=_read_skip_pre_deploy(value) or None,
-        require_safeguards=_read_safeguards(value),
+        deployment_config=_read_deployment_config(document, check_strategy, minutes)
+        or default_config,
+        source=_source(document),
+        image=_read_image(document),
+        task_definition=_read_task_definition(document),
+        description=_read_string(document, "description", LONGEST_DESCRIPTION) or "",
+        initiator=_read_string(document, "initiator", _MAX_TEXT_LENGTH) or "",
+        when_busy=_read_when_busy(document),
+        ignore_alarms=(ignores_alarms := _read_flag(document, "ignoreAlarms")),
+        irreversible=_read_flag(
+            document, "irreversible", default=irreversible and not ignores_alarms
+        ),
+        approval=_parse_approval(document.get("approval", bool(approval)), approval),
+        override_freeze=_read_string(document, "overrideFreeze", LONGEST_DESCRIPTION) or "",
+        skip_snapshot=_read_flag(document, "skipSnapshot"),
+        apply_settings=_read_flag(document, "applySettings") or None,
+        as_served=_read_flag(document, "asServed"),
+        skip_bake=_read_flag(document, "skipBake") or None,
+        every_node=_read_flag(document, "everyNode") or None,
+        ignore_firing_alarms=_read_flag(document, "ignoreFiringAlarms") or None,
+        allow_degraded=_read_flag(document, "allowDegraded") or None,
+        update_sidecars=_read_update_sidecars(document) or None,
+        skip_pre_deploy=_read_skip_pre_deploy(document) or None,
+        require_safeguards=_read_safeguards(document),
     )
 
 
 def first_line(text: str) -> str:
-    """Return the first line of a text such as a commit message, as a request takes it."""
+    """Turn text such as a commit message into a valid description: its first line, truncated and
+    without control characters."""
     line = next(iter(text.strip().splitlines()), "")
-    line = "".join(one if one >= " " else " " for one in line).strip()
+    line = "".join(char if char >= " " else " " for char in line).strip()
     return line if len(line) <= LONGEST_DESCRIPTION else f"{line[: LONGEST_DESCRIPTION - 1]}…"
 
 
@@ -259,50 +264,60 @@ def parse_image(text: str) -> ImageReference:
     """Split an image reference into its parts. Raises ``InvalidRequest`` if it is not valid."""
     rest, at, digest = text.partition("@")
     if at and not _DIGEST.fullmatch(digest):
-        raise _bad("image", text, "expected sha256: and 64 hex digits after the @")
+        raise _build_value_error("image", text, "expected sha256: and 64 hex digits after the @")
     if _DIGEST.fullmatch(text):
         return ImageReference("", "", "", text)
     if "/" not in rest and ":" not in rest and not at:
         if not _TAG.fullmatch(rest):
-            raise _bad("image", text, "a tag can contain only letters, digits, '_', '.' and '-'")
+            raise _build_value_error(
+                "image", text, "a tag can contain only letters, digits, '_', '.' and '-'"
+            )
         return ImageReference("", "", rest, "")
-    return _reference(text, rest, digest)
+    return _parse_named_image(text, rest, digest)
 
 
-def _reference(text: str, rest: str, digest: str) -> ImageReference:
-    head, slash, tail = rest.partition("/")
+def _parse_named_image(text: str, without_digest: str, digest: str) -> ImageReference:
+    """Parse ``[registry/]name[:tag]``. ``text`` is the whole reference, for error messages.
+
+    As in Docker, the first path component is a registry only if it looks like a host name.
+    """
+    head, slash, tail = without_digest.partition("/")
     is_registry = bool(slash) and ("." in head or ":" in head or head == "localhost")
-    registry, path = (head, tail) if is_registry else ("", rest)
+    registry, path = (head, tail) if is_registry else ("", without_digest)
     name, colon, tag = path.partition(":")
     fix = "use <registry>/<name>:<tag>, <registry>/<name>@sha256:<digest>, a tag, or a digest"
     if not _NAME.fullmatch(name) or (registry and not _REGISTRY.fullmatch(registry)):
-        raise _bad("image", text, fix)
+        raise _build_value_error("image", text, fix)
     if colon and not _TAG.fullmatch(tag):
-        raise _bad("image", text, fix)
+        raise _build_value_error("image", text, fix)
     if not tag and not digest:
-        raise _bad("image", text, "add a tag or a digest (the tag does not default to 'latest')")
+        raise _build_value_error(
+            "image", text, "add a tag or a digest (the tag does not default to 'latest')"
+        )
     return ImageReference(registry, name, tag, digest)
 
 
-def _source(value: Mapping[str, Any]) -> Source | None:
-    if "source" not in value:
+def _source(document: Mapping[str, Any]) -> Source | None:
+    if "source" not in document:
         return None
-    source = value["source"]
+    source = document["source"]
     if not isinstance(source, dict):
         raise InvalidRequest(
-            f"source: expected an object, not {_kind(source)}; use "
+            f"source: expected an object, not {_describe_json_type(source)}; use "
             f'{{"repository": "owner/name", "commit": "<hex>"}}'
         )
-    _refuse_unknown(source, _SOURCE_KEYS, "source.")
+    _reject_unknown_keys(source, _SOURCE_KEYS, "source.")
     for key in _SOURCE_KEYS:
         if key not in source:
             raise InvalidRequest(f"source.{key}: missing; both repository and commit are required")
-    repository = _text(source, "repository", _LONGEST_TEXT, "source.") or ""
-    commit = _text(source, "commit", _LONGEST_TEXT, "source.") or ""
+    repository = _read_string(source, "repository", _MAX_TEXT_LENGTH, "source.") or ""
+    commit = _read_string(source, "commit", _MAX_TEXT_LENGTH, "source.") or ""
     if not _REPOSITORY.fullmatch(repository):
-        raise _bad("source.repository", repository, "use owner/name, without https:// or .git")
+        raise _build_value_error(
+            "source.repository", repository, "use owner/name, without https:// or .git"
+        )
     if not _COMMIT.fullmatch(commit):
-        raise _bad(
+        raise _build_value_error(
             "source.commit",
             commit,
             "use a commit SHA (7 to 40 lowercase hex digits), not a branch name",
@@ -310,20 +325,20 @@ def _source(value: Mapping[str, Any]) -> Source | None:
     return Source(repository.removesuffix(".git"), commit)
 
 
-def _image(value: Mapping[str, Any]) -> str | None:
-    text = _text(value, "image", 512)
+def _read_image(document: Mapping[str, Any]) -> str | None:
+    text = _read_string(document, "image", 512)
     if text is None:
         return None
     parse_image(text)
     return text
 
 
-def _task_definition(value: Mapping[str, Any]) -> str | None:
-    text = _text(value, "taskDefinition", 512)
+def _read_task_definition(document: Mapping[str, Any]) -> str | None:
+    text = _read_string(document, "taskDefinition", 512)
     if text is None or text in (CURRENT, PREVIOUS):
         return text
     if not _REVISION.fullmatch(text) and not _REVISION_ARN.fullmatch(text):
-        raise _bad(
+        raise _build_value_error(
             "taskDefinition",
             text,
             "use current, previous, family:revision or a task definition ARN",
@@ -331,29 +346,35 @@ def _task_definition(value: Mapping[str, Any]) -> str | None:
     return text
 
 
-def _config(
-    value: Mapping[str, Any], check_strategy: Callable[[str], object], minutes: int | None
+def _read_deployment_config(
+    document: Mapping[str, Any], check_strategy: Callable[[str], object], minutes: int | None
 ) -> str | None:
-    text = _text(value, "deploymentConfig", _LONGEST_TEXT)
+    """Return the requested traffic strategy, if any. The engine must support it, and its shift must
+    take less than ``minutes``."""
+    text = _read_string(document, "deploymentConfig", _MAX_TEXT_LENGTH)
     if text is not None:
         try:
             check_strategy(text)
         except ValueError as error:
-            raise _bad("deploymentConfig", text, str(error)) from None
-    if text is not None and minutes is not None and (takes := minutes_in_all(text)) >= minutes:
-        raise _bad(
+            raise _build_value_error("deploymentConfig", text, str(error)) from None
+    if (
+        text is not None
+        and minutes is not None
+        and (shift_minutes := minutes_in_all(text)) >= minutes
+    ):
+        raise _build_value_error(
             "deploymentConfig",
             text,
-            f"the traffic shift takes {takes} minutes, but deployment.deadline_minutes leaves "
+            f"the traffic shift takes {shift_minutes} minutes, but deployment.deadline_minutes leaves "
             f"only {minutes}. Choose a faster shift, or increase the deadline",
         )
     return text
 
 
-def _when_busy(value: Mapping[str, Any]) -> str:
-    text = _text(value, "whenBusy", _LONGEST_TEXT) or FAIL
+def _read_when_busy(document: Mapping[str, Any]) -> str:
+    text = _read_string(document, "whenBusy", _MAX_TEXT_LENGTH) or FAIL
     if text not in WHEN_BUSY:
-        raise _bad(
+        raise _build_value_error(
             "whenBusy",
             text,
             "use fail, skip (exit without an error) or replace (stop the other deployment first)",
@@ -361,63 +382,82 @@ def _when_busy(value: Mapping[str, Any]) -> str:
     return text
 
 
-def _text(value: Mapping[str, Any], key: str, longest: int, where: str = "") -> str | None:
-    if key not in value:
+def _read_string(
+    document: Mapping[str, Any], key: str, max_length: int, key_prefix: str = ""
+) -> str | None:
+    """Return the validated one-line string at ``key``, or ``None`` if the key is absent.
+    ``key_prefix`` names the enclosing object in error messages."""
+    if key not in document:
         return None
-    text = value[key]
+    text = document[key]
     if not isinstance(text, str):
         raise InvalidRequest(
-            f"{where}{key}: expected a string, not {_kind(text)}; quote the value or omit the key"
+            f"{key_prefix}{key}: expected a string, not {_describe_json_type(text)}; quote the value or omit the key"
         )
-    if len(text) > longest:
-        raise InvalidRequest(f"{where}{key}: too long ({len(text)} characters, limit {longest})")
+    if len(text) > max_length:
+        raise InvalidRequest(
+            f"{key_prefix}{key}: too long ({len(text)} characters, limit {max_length})"
+        )
     if not text.strip() and key in ("image", "taskDefinition"):
         raise InvalidRequest(
             f"{key}: must not be empty; specify what to deploy, or omit the key to redeploy the "
             "current revision"
         )
     if not text and key not in ("description", "initiator"):
-        raise InvalidRequest(f"{where}{key}: must not be empty; set a value or omit the key")
+        raise InvalidRequest(f"{key_prefix}{key}: must not be empty; set a value or omit the key")
     if any(ord(character) < 32 for character in text):
-        raise InvalidRequest(f"{where}{key}: must be a single line without control characters")
+        raise InvalidRequest(f"{key_prefix}{key}: must be a single line without control characters")
     return text
 
 
-def _refuse_unknown(value: Mapping[str, Any], allowed: tuple[str, ...], where: str) -> None:
-    for key in value:
+def _reject_unknown_keys(
+    document: Mapping[str, Any], allowed: tuple[str, ...], key_prefix: str
+) -> None:
+    for key in document:
         if key not in allowed:
             import difflib  # only here: most functions import this module
 
-            near = difflib.get_close_matches(key, allowed)
-            hint = f"did you mean {near[0]}? " if near and near[0] not in _WEAKENING else ""
+            similar = difflib.get_close_matches(key, allowed)
+            hint = (
+                f"did you mean {similar[0]}? "
+                if similar and similar[0] not in _OVERRIDE_KEYS
+                else ""
+            )
             raise InvalidRequest(
-                f"{where}{key[:60]}: unknown key; {hint}allowed: {', '.join(allowed)}"
+                f"{key_prefix}{key[:60]}: unknown key; {hint}allowed: {', '.join(allowed)}"
             )
 
 
-def _refuse_several(value: Mapping[str, Any]) -> None:
-    if _flag(value, "applySettings") and "taskDefinition" in value:
+def _reject_conflicting_targets(document: Mapping[str, Any]) -> None:
+    """Reject a request that selects what to deploy in incompatible ways."""
+    if _read_flag(document, "applySettings") and "taskDefinition" in document:
         raise InvalidRequest(
             "applySettings and taskDefinition: cannot be used together, because each selects a "
             "revision; remove one"
         )
-    given = [key for key in ("source", "image", "taskDefinition") if key in value]
-    numbered = ":" in str(value.get("taskDefinition"))
-    if len(given) > 1 and not (given[1:] == ["taskDefinition"] and numbered):
+    keys = [key for key in ("source", "image", "taskDefinition") if key in document]
+    # Only a specific revision (``family:N`` or an ARN) can be combined with a source or an image.
+    numbered = ":" in str(document.get("taskDefinition"))
+    if len(keys) > 1 and not (keys[1:] == ["taskDefinition"] and numbered):
         raise InvalidRequest(
-            f"{' and '.join(given)}: cannot be used together; keep only {given[0]}, or omit them "
+            f"{' and '.join(keys)}: cannot be used together; keep only {keys[0]}, or omit them "
             "all to redeploy the current revision"
         )
 
 
-def _find_image_key(value: Mapping[str, Any]) -> str | None:
-    return next((key for key in ("source", "image") if key in value), None)
+def _find_image_key(document: Mapping[str, Any]) -> str | None:
+    """Return the key with which the request supplies a new image, if it does."""
+    return next((key for key in ("source", "image") if key in document), None)
 
 
-def _read_update_sidecars(value: Mapping[str, Any]) -> bool:
-    """With ``image`` the default is false, because existing callers expect unchanged sidecars."""
-    replaces_image = "taskDefinition" in value and _find_image_key(value) is not None
-    update = _flag(value, "updateSidecars", default=replaces_image and "source" in value)
+def _read_update_sidecars(document: Mapping[str, Any]) -> bool:
+    """Read ``updateSidecars``, which applies only when a new image is put into a given revision.
+
+    It defaults to true with ``source``, but to false with ``image``, because existing callers
+    expect unchanged sidecars.
+    """
+    replaces_image = "taskDefinition" in document and _find_image_key(document) is not None
+    update = _read_flag(document, "updateSidecars", default=replaces_image and "source" in document)
     if update and not replaces_image:
         raise InvalidRequest(
             "updateSidecars: requires taskDefinition together with image or source; add them, or "
@@ -426,9 +466,9 @@ def _read_update_sidecars(value: Mapping[str, Any]) -> bool:
     return update
 
 
-def _read_skip_pre_deploy(value: Mapping[str, Any]) -> bool:
-    skip = _flag(value, "skipPreDeploy")
-    if skip and "source" in value:
+def _read_skip_pre_deploy(document: Mapping[str, Any]) -> bool:
+    skip = _read_flag(document, "skipPreDeploy")
+    if skip and "source" in document:
         raise InvalidRequest(
             "skipPreDeploy and source: cannot be used together, because a new image must run its "
             "pre-deploy steps; remove one"
@@ -436,83 +476,84 @@ def _read_skip_pre_deploy(value: Mapping[str, Any]) -> bool:
     return skip
 
 
-def _read_safeguards(value: Mapping[str, Any]) -> Safeguards | None:
-    if "requireSafeguards" not in value:
+def _read_safeguards(document: Mapping[str, Any]) -> Safeguards | None:
+    if "requireSafeguards" not in document:
         return None
     try:
-        return from_json(Safeguards, value["requireSafeguards"])
+        return from_json(Safeguards, document["requireSafeguards"])
     except ValueError as error:
         raise InvalidRequest(
             f"requireSafeguards: {error}; omit this key, which is for the GitHub action"
         ) from None
 
 
-def _narrow_alarm_override(value: dict[str, Any]) -> dict[str, Any]:
+def _narrow_alarm_override(document: dict[str, Any]) -> dict[str, Any]:
     """Treat ``ignoreAlarms`` as ``ignoreFiringAlarms`` unless the request can be a rollback.
 
     Only a rollback may turn off every alarm, which also bypasses freezes and custom checks.
     """
-    can_be_rollback = "taskDefinition" in value and not _find_image_key(value)
-    if can_be_rollback or not _flag(value, "ignoreAlarms"):
-        return value
-    return value | {"ignoreAlarms": False, "ignoreFiringAlarms": True}
+    can_be_rollback = "taskDefinition" in document and not _find_image_key(document)
+    if can_be_rollback or not _read_flag(document, "ignoreAlarms"):
+        return document
+    return document | {"ignoreAlarms": False, "ignoreFiringAlarms": True}
 
 
-def _refuse_unwatched(value: Mapping[str, Any]) -> None:
-    _only_to_go_back(value, "ignoreAlarms", "monitor a deployment that ignores alarms")
-    if _flag(value, "ignoreAlarms") and _flag(value, "irreversible"):
+def _validate_ignore_alarms(document: Mapping[str, Any]) -> None:
+    _allow_only_in_rollback(document, "ignoreAlarms", "monitor a deployment that ignores alarms")
+    if _read_flag(document, "ignoreAlarms") and _read_flag(document, "irreversible"):
         raise InvalidRequest(
             "ignoreAlarms and irreversible: cannot be used together, because ignoreAlarms is only "
             "for rollbacks and an irreversible deployment cannot be rolled back"
         )
 
 
-def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
-    """Allow a key that disables a safeguard only in an operator's rollback to a revision that has
-    served: not for a new revision, and not on a schedule."""
-    if not _flag(value, key):
+def _allow_only_in_rollback(document: Mapping[str, Any], key: str, operator_action: str) -> None:
+    """Reject the flag ``key``, which disables a safeguard, unless the request can be an operator's
+    rollback: it names a revision, keeps that revision's image, and isn't a scheduled run.
+    ``operator_action`` completes the error message."""
+    if not _read_flag(document, key):
         return
-    if "taskDefinition" not in value:
+    if "taskDefinition" not in document:
         raise InvalidRequest(
             f"{key}: only allowed when rolling back to a previously deployed revision; set "
             f"taskDefinition (for example, to previous), or omit {key}"
         )
-    if other := _find_image_key(value):
+    if other := _find_image_key(document):
         raise InvalidRequest(
             f"{key} and {other}: cannot be used together, because changing the image creates a "
             "revision that has never been deployed"
         )
-    if value.get("whenBusy") == SKIP:
+    if document.get("whenBusy") == SKIP:
         raise InvalidRequest(
             f"{key} and whenBusy skip: cannot be used together, because skip is for unattended "
-            f"scheduled runs, and {key} requires an operator to {duty}"
+            f"scheduled runs, and {key} requires an operator to {operator_action}"
         )
 
 
-def _flag(value: Mapping[str, Any], key: str, *, default: bool = False) -> bool:
-    flag = value.get(key, default)
+def _read_flag(document: Mapping[str, Any], key: str, *, default: bool = False) -> bool:
+    flag = document.get(key, default)
     if not isinstance(flag, bool):
-        raise InvalidRequest(f"{key}: expected true or false, not {_kind(flag)}")
+        raise InvalidRequest(f"{key}: expected true or false, not {_describe_json_type(flag)}")
     return flag
 
 
-def _approval(given: Any, usual: tuple[str, ...]) -> tuple[str, ...]:
-    """Read the approvals. ``True`` means the configured ones, or else the one before the
-    traffic."""
-    if isinstance(given, bool):
-        given = list(usual or [BEFORE_TRAFFIC]) if given else []
-    if not isinstance(given, list) or any(each not in APPROVALS for each in given):
+def _parse_approval(requested: Any, configured: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the requested approval points, in deployment order. ``True`` selects the configured
+    points, or ``before-traffic`` if there are none."""
+    if isinstance(requested, bool):
+        requested = list(configured or [BEFORE_TRAFFIC]) if requested else []
+    if not isinstance(requested, list) or any(point not in APPROVALS for point in requested):
         fix = f"use true, false, or a list containing {' and/or '.join(APPROVALS)}"
-        raise _bad("approval", str(given), fix)
-    return tuple(each for each in APPROVALS if each in given)
+        raise _build_value_error("approval", str(requested), fix)
+    return tuple(point for point in APPROVALS if point in requested)
 
 
-def _bad(key: str, seen: str, fix: str) -> InvalidRequest:
-    return InvalidRequest(f"{key}: {seen[:120]!r} is not valid; {fix}")
+def _build_value_error(key: str, text: str, fix: str) -> InvalidRequest:
+    return InvalidRequest(f"{key}: {text[:120]!r} is not valid; {fix}")
 
 
-def _kind(value: Any) -> str:
+def _describe_json_type(json_value: Any) -> str:
     names = {dict: "an object", list: "a list", str: "text", bool: "a boolean"}
-    if value is None:
+    if json_value is None:
         return "null"
-    return names.get(type(value), "a number")
+    return names.get(type(json_value), "a number")

@@ -60,4 +60,6 @@ class Safeguards:
 
 
 def _list_changed(wanted: Mapping[str, str], deployed: Mapping[str, str]) -> list[str]:
+    """Return the names of the wanted steps or checks that are missing or different in the
+    stacks."""
     return [name for name, definition in wanted.items() if deployed.get(name) != definition]
