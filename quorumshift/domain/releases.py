@@ -35,15 +35,17 @@ class StackRelease:
     def lacks(self, feature: str) -> str:
         """Return the error message for a feature that these stacks are too old to support."""
         return (
-            f"the stacks run quorumshift {self.version}, which does not support {feature} (this CLI "
-            f"is {VERSION}); {UPGRADE}"
+            f"the stacks run quorumshift {self.version}, which does not support {feature} (this "
+            f"CLI is {VERSION}); {UPGRADE}"
         )
 
     def refusal(self, request: Mapping[str, Any]) -> str:
         """Return an error message if these stacks don't support all the request's keys, or else an
         empty string."""
         unknown = ", ".join(key for key in request if key not in self.request_keys)
-        return unknown and f"{self.lacks(f'{unknown} in a request')}, or omit that option"
+        if not unknown:
+            return ""
+        return f"{self.lacks(f'{unknown} in a request')}, or omit that option"
 
 
 _FORMAT_1 = StackRelease(

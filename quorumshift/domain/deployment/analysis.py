@@ -159,7 +159,8 @@ def _evaluate_node(node: ast.expr, values: Values) -> float | None:
         case ast.BinOp(left, op, right) | ast.Compare(left, [op], [right]) if (
             type(op) in _OPERATORS
         ):
-            first, second = _evaluate_node(left, values), _evaluate_node(right, values)
+            first = _evaluate_node(left, values)
+            second = _evaluate_node(right, values)
             if first is None or second is None or (isinstance(op, ast.Div) and second == 0):
                 return None
             return _OPERATORS[type(op)](first, second)
@@ -168,7 +169,9 @@ def _evaluate_node(node: ast.expr, values: Values) -> float | None:
             return otherwise if value is None else value
         case ast.Call(ast.Name(id="IF"), [_, _, _] as parts, []):
             condition, then, otherwise = (_evaluate_node(part, values) for part in parts)
-            return None if condition is None else then if condition else otherwise
+            if condition is None:
+                return None
+            return then if condition else otherwise
     raise ValueError(
         f"{ast.unparse(node)} is not supported; use green.NAME, blue.NAME, {PERCENT}, numbers, + - "
         "* / < <= > >=, FILL(a, b) and IF(a, b, c)"
@@ -282,13 +285,10 @@ def moved(analysis: Analysis, deployment: Deployment, at: float, waited: int) ->
 
     A higher share starts a new step. Otherwise, the current step or blue-only period is extended.
     """
-    is_fully_shifted = (
-        deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
-    )  # also if no weight is reported
-    percent, shares = (
-        _ALL_TRAFFIC if is_fully_shifted else green_percent(deployment),
-        analysis.shares,
-    )
+    # By the handover stage, green has all the traffic even if the engine reports no weights.
+    is_fully_shifted = deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    percent = _ALL_TRAFFIC if is_fully_shifted else green_percent(deployment)
+    shares = analysis.shares
     if percent > max((share.percent for share in shares), default=0):
         return replace(analysis, shares=(*shares, Share(percent, at, at, waited)))
     if shares:
@@ -309,36 +309,38 @@ def judge(
     waiting for a pass at 100%, the timeout counts from the start of that step instead.
     ``read_error`` explains why CloudWatch returned nothing.
     """
-    condition, step = Condition(check.holds), analysis.shares[-1]
+    condition = Condition(check.holds)
+    step = analysis.shares[-1]
     minutes = _evaluate_minutes(condition, series, analysis)
     last_run = analysis.good.get(check.name, LastGood(0, waited))
     passed_minute = None
     for end in range(check.minutes, len(minutes) + 1):
         window = minutes[end - check.minutes : end]
         if not any(minute.good for minute in window):
-            return Answer(
-                False,
-                f"the condition was false for {check.minutes} min: {_told(check, window[-1])}",
-            ), last_run
+            detail = _told(check, window[-1])
+            reason = f"the condition was false for {check.minutes} min: {detail}"
+            return Answer(False, reason), last_run
         if all(minute.good for minute in window):
-            last_run = (
-                LastGood(window[-1].at, waited) if window[-1].at > last_run.minute else last_run
-            )
+            if window[-1].at > last_run.minute:
+                last_run = LastGood(window[-1].at, waited)
             passed_minute = window[-1] if window[0].at >= step.at else None
     without_data = [name for name in condition.names if not series.get(name)]
-    missing = (
-        f"no data for {', '.join(without_data)}"
-        if without_data
-        else "no full minute has data for every metric"
-    )
-    detail = read_error or (f"last evaluated: {_told(check, minutes[-1])}" if minutes else missing)
+    if read_error:
+        detail = read_error
+    elif minutes:
+        detail = f"last evaluated: {_told(check, minutes[-1])}"
+    elif without_data:
+        detail = f"no data for {', '.join(without_data)}"
+    else:
+        detail = "no full minute has data for every metric"
     blocks_handover = step.percent == _ALL_TRAFFIC and passed_minute is None
     timeout_minutes = check.minutes + LATE_MINUTES
-    if waited - (step.waited if blocks_handover else last_run.waited) >= timeout_minutes * 60:
-        return Answer(
-            False, f"the condition was not met within {timeout_minutes} min ({detail})"
-        ), last_run
-    return Answer(True, _told(check, passed_minute)) if passed_minute else Answer(None), last_run
+    timeout_start = step.waited if blocks_handover else last_run.waited
+    if waited - timeout_start >= timeout_minutes * 60:
+        reason = f"the condition was not met within {timeout_minutes} min ({detail})"
+        return Answer(False, reason), last_run
+    answer = Answer(True, _told(check, passed_minute)) if passed_minute else Answer(None)
+    return answer, last_run
 
 
 def _evaluate_minutes(condition: Condition, series: Series, analysis: Analysis) -> list[_Minute]:
@@ -370,8 +372,13 @@ def _list_possible_percents(shares: tuple[Share, ...], at: float) -> list[float]
     """Return the percentages of traffic that green may have had at this time. There are two if the
     time falls between the last poll of one step and the first poll of the next."""
     begun = [share for share in shares if share.at <= at]
-    unsure = bool(begun) and at > begun[-1].until
-    return [share.percent for share in (*begun[-1:], *shares[len(begun) :][:unsure])]
+    if not begun:
+        return []
+    current = begun[-1]
+    later = shares[len(begun) :]
+    if at > current.until and later:
+        return [current.percent, later[0].percent]
+    return [current.percent]
 
 
 def _list_timestamps(series: Series) -> list[float]:

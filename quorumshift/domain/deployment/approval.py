@@ -106,7 +106,8 @@ def approval_of(checks: Iterable[HookResult], pause: ApprovalPoint | None = None
     for point in [pause] if pause else reversed(PAUSES.values()):
         for check in results.values():
             if point.asks in check.evidence:
-                invocation_id, until = str(check.evidence[point.asks]), check.evidence.get(_UNTIL)
+                invocation_id = str(check.evidence[point.asks])
+                until = check.evidence.get(_UNTIL)
                 url = str(check.evidence.get(_TEST_URL, ""))
                 return Approval(point, invocation_id, results.get(point.answer), until, url)
     return Approval(pause or TRAFFIC)
@@ -151,8 +152,10 @@ def is_final(deployment: Deployment, cluster: ClusterObservation | None) -> bool
     """
     if deployment.progress is not DeploymentStatus.RUNNING:
         return False
-    if deployment.unstoppable or not deployment.irreversible:
-        return deployment.unstoppable
+    if deployment.unstoppable:
+        return True
+    if not deployment.irreversible:
+        return False
     stage = deployment.stage(HANDOVER_STAGE)
     if stage is not StageStatus.RUNNING:
         return stage is StageStatus.DONE
@@ -191,6 +194,5 @@ def _is_blue_shutting_down(deployment: Deployment, cluster: ClusterObservation |
     if deployment.progress is not DeploymentStatus.RUNNING or cluster is None:
         return False
     blue_tasks = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)
-    return deployment.stage(HANDOVER_STAGE) is StageStatus.DONE and blue_tasks < quorum(
-        cluster.desired_voters
-    )
+    is_handed_over = deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
+    return is_handed_over and blue_tasks < quorum(cluster.desired_voters)

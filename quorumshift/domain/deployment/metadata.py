@@ -134,18 +134,14 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
     match = _METADATA.search(description) if description else None
     if match is None:
         return None
-    words = _WORD.findall(match[2])
-    revision, previous = _find_number_after("r", words), _find_number_after("over r", words)
+    execution_hash, options = match.groups()
+    words = _WORD.findall(options)
+    revision = _find_number_after("r", words)
+    previous = _find_number_after("over r", words)
     if revision is None:
         return None
-    digest = next(
-        (
-            digest_match[1]
-            for digest_match in map(_PREVIOUS_DIGEST.fullmatch, words)
-            if digest_match
-        ),
-        "",
-    )
+    digest_match = next(filter(None, map(_PREVIOUS_DIGEST.fullmatch, words)), None)
+    digest = digest_match[1] if digest_match else ""
     ignores = next((word for word in words if word.startswith(_IGNORES)), "")
     alarm_ids = tuple(ignores.removeprefix(_IGNORES).split(",")) if ignores else ()
     flags = (_ONE_WAY, _DEGRADED, *_APPROVAL_WORDS.values())
@@ -153,15 +149,15 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
     approve = tuple(pause for pause, word in _APPROVAL_WORDS.items() if word in words)
     unrecognized = tuple(word for word in words if word not in recognized)
     return DeploymentMetadata(
-        match[1],
-        revision,
-        previous,
-        _ONE_WAY in words,
-        approve,
-        unrecognized,
-        digest,
-        alarm_ids,
-        _DEGRADED in words,
+        execution=execution_hash,
+        revision=revision,
+        previous_revision=previous,
+        irreversible=_ONE_WAY in words,
+        approve=approve,
+        unread=unrecognized,
+        previous_digest=digest,
+        ignored_alarm_ids=alarm_ids,
+        allows_degraded=_DEGRADED in words,
     )
 
 

@@ -37,9 +37,9 @@ class Percentages:
     def judge(self) -> Finding:
         """Check that the percentages let ECS safely replace one node at a time. If they don't, the
         finding explains why and includes a fix."""
-        desired, (min_tasks, max_tasks), surplus = self._desired, self._tasks, self._surplus
-        summary = f"{self._set}: {min_tasks} to {max_tasks} tasks"
-        if desired and surplus <= 0 and min_tasks >= desired:
+        desired, surplus = self._desired, self._surplus
+        summary = f"{self._set}: {self._min_tasks} to {self._max_tasks} tasks"
+        if desired and surplus <= 0 and self._min_tasks >= desired:
             problem = "ECS cannot start or stop any task, so a deployment would never finish"
         elif surplus > 1 and self.beside:
             problem = (
@@ -47,14 +47,12 @@ class Percentages:
                 "at once"
             )
         elif surplus > 0 and self.static and not self.beside:
-            problem = "the old and new tasks would run at the same time with the same member ID"
-            problem = (
-                problem
-                if desired == 1
-                else "each service would start nodes that ECS cannot protect"
-            )
+            if desired == 1:
+                problem = "the old and new tasks would run at the same time with the same member ID"
+            else:
+                problem = "each service would start nodes that ECS cannot protect"
         elif desired and 2 * surplus >= self.voters and self.votes_by_itself:
-            # A rollback stops s new voters and starts s more, beside the N that are locked.
+            # A rollback stops `surplus` new voters and starts as many more, none of them locked.
             problem = (
                 "new tasks become voters automatically, and a rollback would add so many voters "
                 "that the locked voters would no longer form a quorum"
@@ -78,12 +76,10 @@ class Percentages:
             return {}
         low, high = self._recommend_percentages()
         safe = {"minimumHealthyPercent": low, "maximumPercent": high}
-        rebalancing = (
-            {"availabilityZoneRebalancing": "DISABLED"}
-            if self._conflicts_with_rebalancing(high)
-            else {}
-        )
-        return {"deploymentConfiguration": {**self._configuration, **safe}, **rebalancing}
+        parameters: dict[str, Any] = {"deploymentConfiguration": {**self._configuration, **safe}}
+        if self._conflicts_with_rebalancing(high):
+            parameters["availabilityZoneRebalancing"] = "DISABLED"
+        return parameters
 
     @property
     def _configuration(self) -> Mapping[str, Any]:
@@ -96,25 +92,30 @@ class Percentages:
     @property
     def _percent_range(self) -> tuple[int, int]:
         """``minimumHealthyPercent`` and ``maximumPercent``, with ECS's defaults."""
-        configuration = self._configuration
-        return int(configuration.get("minimumHealthyPercent", 100)), int(
-            configuration.get("maximumPercent", 200)
-        )
+        low = int(self._configuration.get("minimumHealthyPercent", 100))
+        high = int(self._configuration.get("maximumPercent", 200))
+        return low, high
 
     @property
     def _set(self) -> str:
         return "minimumHealthyPercent {} and maximumPercent {}".format(*self._percent_range)
 
     @property
-    def _tasks(self) -> tuple[int, int]:
-        """The fewest and the most tasks during a deployment."""
-        low, high = self._percent_range
-        return -(-self._desired * low // 100), self._desired * high // 100
+    def _min_tasks(self) -> int:
+        """The fewest tasks that ECS keeps running during a deployment, rounded up."""
+        low, _ = self._percent_range
+        return -(-self._desired * low // 100)
+
+    @property
+    def _max_tasks(self) -> int:
+        """The most tasks that ECS runs during a deployment, rounded down."""
+        _, high = self._percent_range
+        return self._desired * high // 100
 
     @property
     def _surplus(self) -> int:
         """How many new tasks ECS can start before it stops an old one."""
-        return min(self._tasks[1] - self._desired, self._desired)
+        return min(self._max_tasks - self._desired, self._desired)
 
     def _recommend_percentages(self) -> tuple[int, int]:
         """Return a safe ``minimumHealthyPercent`` and ``maximumPercent``.
@@ -123,18 +124,15 @@ class Percentages:
         new task first. 134% is preferred, as long as it adds fewer tasks than half of the voters.
         """
         desired = self._desired
-        one_extra_percent, extra_tasks = (
-            -(-100 * (desired + 1) // desired),
-            desired * _ONE_EXTRA_TASK_PERCENT // 100 - desired,
-        )
+        one_extra_percent = -(-100 * (desired + 1) // desired)  # rounded up
+        extra_tasks = desired * _ONE_EXTRA_TASK_PERCENT // 100 - desired
         if self.beside and self._surplus > 0:
             return 100, one_extra_percent
         if self.static or (self.votes_by_itself and self.voters < 3):
             return 100 * (desired - 1) // desired, 100
-        return (
-            100,
-            _ONE_EXTRA_TASK_PERCENT if 0 < 2 * extra_tasks < self.voters else one_extra_percent,
-        )
+        if 0 < 2 * extra_tasks < self.voters:
+            return 100, _ONE_EXTRA_TASK_PERCENT
+        return 100, one_extra_percent
 
     def _conflicts_with_rebalancing(self, maximum: int) -> bool:
         """Whether ECS would reject this ``maximumPercent`` because zone rebalancing is on (Amazon
@@ -145,13 +143,11 @@ class Percentages:
 def unguarded_text(services: Sequence[Percentages]) -> str:
     """Describe what ECS would do to the quorum if all these services were deployed without
     locks."""
-    nodes, voters = (
-        sum(service._desired for service in services),
-        sum(service.voters for service in services),
-    )
-    stopped_first = sum(service._desired - service._tasks[0] for service in services)
+    nodes = sum(service._desired for service in services)
+    voters = sum(service.voters for service in services)
+    stopped_first = sum(service._desired - service._min_tasks for service in services)
     overlapping = sum(
-        min(service._surplus, service._tasks[0]) for service in services if service._surplus > 0
+        min(service._surplus, service._min_tasks) for service in services if service._surplus > 0
     )
     opening = f"With {', or '.join(dict.fromkeys(service._set for service in services))}, ECS"
     if len(services) > 1:
@@ -165,7 +161,7 @@ def unguarded_text(services: Sequence[Percentages]) -> str:
         if stopped_first
         else []
     )
-    if overlapping and services[0].static and nodes == len(services):
+    if overlapping and services[0].static and nodes == len(services):  # one service per node
         twins = f"starts a second task with the same member ID for {overlapping} of {nodes} nodes"
         risk = (
             "These duplicates can form an empty cluster, after which ECS stops the nodes that have "
@@ -174,8 +170,8 @@ def unguarded_text(services: Sequence[Percentages]) -> str:
         return f"{opening} {', and '.join([*effects, twins])}. {risk}."
     if overlapping:
         effects.append(
-            f"stops {overlapping} of {nodes} nodes as soon as the replacements are running, even if "
-            "they are not voters yet"
+            f"stops {overlapping} of {nodes} nodes as soon as the replacements are running, even "
+            "if they are not voters yet"
         )
     needed = quorum(voters)
     result = f"The cluster needs {needed} of {voters} voters, so it loses quorum"

@@ -193,7 +193,7 @@ def _add_degraded_advice(
     assessment: DeploymentAssessment, observation: DeploymentObservation, policy: Policy
 ) -> DeploymentAssessment:
     """Recommend ``allowDegraded`` if the old nodes are degraded, and this deployment lacked it."""
-    is_blue_green = type(observation) is DeploymentObservation
+    is_blue_green = type(observation) is DeploymentObservation  # rolling uses a subclass
     if observation.deployment.allows_degraded or not is_blue_green:
         return assessment
     return replace(
@@ -251,13 +251,13 @@ def _find_reason_to_stop(
         problem = problems.get(f"alarm {alarm.name}")
         if problem and observation.waited - problem.waited >= grace:
             return _add_degraded_advice(_describe_firing_alarms(observation), observation, policy)
-    if (
-        problem := problems.get("cluster")
-    ) and observation.at - problem.at >= _choose_cluster_grace_seconds(observation, policy):
-        return _add_degraded_advice(
-            _describe_unhealthy_cluster(observation, problem), observation, policy
-        )
-    if (problem := problems.get(HANDOVER.name)) and (
+    if problem := problems.get("cluster"):
+        unhealthy_seconds = observation.at - problem.at
+        if unhealthy_seconds >= _choose_cluster_grace_seconds(observation, policy):
+            assessment = _describe_unhealthy_cluster(observation, problem)
+            return _add_degraded_advice(assessment, observation, policy)
+    problem = problems.get(HANDOVER.name)  # the handover is waiting for approval
+    if problem and (
         observation.waited - problem.waited >= HANDOVER_MINUTES * 60
         or approval_of(observation.checks).is_late(observation.at)
     ):
@@ -418,8 +418,8 @@ def _describe_firing_alarms(observation: DeploymentObservation) -> DeploymentAss
         "AlarmRang",
         f"an alarm fired: {names or observation.deployment.message}",
         "Compare the alarm's metric for the old and the new version, then fix the image or the "
-        f"threshold.{observation.about_alarms} If the alarm was firing before the deployment started, "
-        f"deploy again with {ALARM_OVERRIDE}.",
+        f"threshold.{observation.about_alarms} If the alarm was firing before the deployment "
+        f"started, deploy again with {ALARM_OVERRIDE}.",
     )
 
 
@@ -465,22 +465,17 @@ def _list_problem_keys(observation: DeploymentObservation) -> Iterator[str]:
 
 def where_it_is(observation: DeploymentObservation) -> str:
     """Return a phrase such as ``during AllowTraffic, with 10% of traffic on green``."""
-    running = [
-        stage.name for stage in observation.deployment.stages if stage.status is StageStatus.RUNNING
-    ]
-    done = [
-        stage.name for stage in observation.deployment.stages if stage.status is StageStatus.DONE
-    ]
-    done = done or [
-        check.name for check in observation.checks if check.passed
-    ]  # ECS forgets its stages
-    position = (
-        f"during {running[0]}"
-        if running
-        else f"after {done[-1]}"
-        if done
-        else "before the first stage"
-    )
+    stages = observation.deployment.stages
+    running = [stage.name for stage in stages if stage.status is StageStatus.RUNNING]
+    done = [stage.name for stage in stages if stage.status is StageStatus.DONE]
+    if not done:  # ECS forgets its stages, but the hooks have the same names
+        done = [check.name for check in observation.checks if check.passed]
+    if running:
+        position = f"during {running[0]}"
+    elif done:
+        position = f"after {done[-1]}"
+    else:
+        position = "before the first stage"
     if observation.deployment.traffic is None:
         return position
     return f"{position}, with {observation.deployment.traffic.green:g}% of traffic on green"

@@ -238,7 +238,7 @@ class TrafficStep:
 
 def linear(percent: int, interval: int) -> tuple[TrafficStep, ...]:
     """Return the steps that add ``percent`` every ``interval`` minutes, the first at once."""
-    indexes = range(-(-100 // percent))
+    indexes = range(-(-100 // percent))  # rounded up
     return tuple(TrafficStep(min(100, percent * (n + 1)), interval * n) for n in indexes)
 
 
@@ -263,8 +263,8 @@ def overtaken(deployment: Deployment, other_deployment: str) -> str:
         return ""
     if other_deployment:
         return (
-            f"Deployment {other_deployment} is in progress and has taken over control of the voters and "
-            "their locks."
+            f"Deployment {other_deployment} is in progress and has taken over control of the "
+            "voters and their locks."
         )
     if deployment.progress is DeploymentStatus.SUCCEEDED:
         return f"Deployment {deployment.id} has already succeeded and can no longer be reversed."

@@ -50,7 +50,8 @@ def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
     """Parse the records among a target's tags, by deployment. Malformed ones are skipped."""
     suspensions = {}
     for key, text in tags.items():
-        deployment, fields = key.removeprefix(TAG), read_fields(text, before="[ios]*")
+        deployment = key.removeprefix(TAG)
+        fields = read_fields(text, before="[ios]*")
         if key.startswith(TAG) and fields:
             before = frozenset(_LETTERS[letter] for letter in fields["before"])
             suspensions[deployment] = Suspension(deployment, before)

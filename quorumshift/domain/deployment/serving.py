@@ -96,7 +96,7 @@ def who_serves(groups: tuple[ForwardedGroup, ...], revisions: Mapping[str, str])
             counts[name] = counts.get(name, 0) + 1
     if len(counts) == 1:
         ((name, count),) = counts.items()
-        revision = name if ":" in name else ""
+        revision = name if ":" in name else ""  # only ``family:number`` has a colon
         return Serving(f"{name} is serving all traffic ({_format_target_count(count)})", revision)
     shares = " and ".join(
         f"{name} ({_format_target_count(count)})" for name, count in sorted(counts.items())

@@ -45,7 +45,8 @@ class StopRequest:
     def text(self, when: str = "") -> str:
         """Return text such as ``stopped by ada: the menu is empty``, with ``when`` after the
         name."""
-        return f"stopped by {self.by}{when}{self.reason and f': {self.reason}'}"
+        suffix = f": {self.reason}" if self.reason else ""
+        return f"stopped by {self.by}{when}{suffix}"
 
     @property
     def cause(self) -> str:

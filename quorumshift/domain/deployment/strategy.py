@@ -151,7 +151,8 @@ class Strategy:
         that hook has already watched green for the configured time, and the votes have moved.
         """
         configuration: dict[str, Any] = {"strategy": self.kind, "bakeTimeInMinutes": bake_minutes}
-        share, pause = float(self.percent), self.minutes
+        share = float(self.percent)
+        pause = self.minutes
         if self.kind == LINEAR:
             configuration["linearConfiguration"] = {
                 "stepPercent": share,
@@ -204,7 +205,7 @@ def parse_strategy(text: str) -> Strategy:
     """Parse one of our strategy names, or the name of a predefined CodeDeploy configuration. Raises
     ``ValueError`` with a suggestion if ECS doesn't support the strategy."""
     predefined = _CODEDEPLOY_NAME.fullmatch(text)
-    if text == "blue-green" or (predefined and predefined[1]):
+    if text == "blue-green" or (predefined and predefined[1]):  # group 1 is AllAtOnce
         return Strategy(BLUE_GREEN, 100, 0)
     if predefined:
         kind, percent, minutes = (part for part in predefined.groups() if part)
@@ -213,7 +214,8 @@ def parse_strategy(text: str) -> Strategy:
     else:
         raise ValueError(f"ECS does not support this strategy; {_suggest_strategy(text)}")
     kind = kind.upper()
-    nearest = f"the closest supported value is {_format_nearest_strategy(kind, int(percent), int(minutes))}"
+    suggestion = _format_nearest_strategy(kind, int(percent), int(minutes))
+    nearest = f"the closest supported value is {suggestion}"
     if not _MIN_STEP_PERCENT[kind] <= int(percent) <= 100:
         raise ValueError(
             f"each step must shift {_MIN_STEP_PERCENT[kind]}% to 100% of traffic, not {percent}%; "
@@ -221,7 +223,8 @@ def parse_strategy(text: str) -> Strategy:
         )
     if int(minutes) > _MAX_STEP_MINUTES:
         raise ValueError(
-            f"each step can last at most {_MAX_STEP_MINUTES:,} minutes, not {int(minutes):,}; {nearest}"
+            f"each step can last at most {_MAX_STEP_MINUTES:,} minutes, not {int(minutes):,}; "
+            f"{nearest}"
         )
     return Strategy(kind, int(percent), int(minutes))
 
@@ -230,7 +233,8 @@ def _suggest_strategy(name: str) -> str:
     """Suggest a supported strategy that resembles an unrecognized name. It's only a suggestion,
     because a custom CodeDeploy configuration may not do what its name says."""
     if match := _LIKE_STEPS.search(name):
-        nearest = _format_nearest_strategy(match[1].upper(), int(match[2]), int(match[3] or 1))
+        kind, percent, minutes = match.groups()
+        nearest = _format_nearest_strategy(kind.upper(), int(percent), int(minutes or 1))
     elif _LIKE_AT_ONCE.search(name):
         nearest = "blue-green"
     else:

@@ -144,7 +144,8 @@ class DuePlan:
         may_be_temporary = self.rule is Rule.QUORUM_NEEDS_IT and not self.is_urgent
         if may_be_temporary or self.rule is Rule.ONE_AT_A_TIME:
             return ""
-        identity = (sorted(node.task for node in self.nodes), self.is_urgent and self.at // 86_400)
+        day_if_urgent = self.at // 86_400 if self.is_urgent else False
+        identity = (sorted(node.task for node in self.nodes), day_if_urgent)
         return f"due-{self.rule}-{hashlib.sha256(str(identity).encode()).hexdigest()[:16]}"
 
     def is_recent(self, now: float) -> bool:
@@ -189,22 +190,21 @@ def plan_due(
     balance is considered only if no voter is retiring or draining.
     """
     now, health = analysis.observation.at, analysis.health
-    healthy, leader = {node.task for node in health.healthy}, health.leader and health.leader.task
-    nodes = sorted(
-        [*_find_due_voters(analysis, placements, notices)]
-        or _find_wrong_zone_voters(analysis, placements),
-        key=lambda node: (
-            node.task in healthy,
-            node.deadline or 0,
-            node.task == leader,
-            node.address,
-        ),
-    )
-    gate = None
-    if nodes:
-        gate = _find_gate(analysis, nodes, circumstances) or _find_spacing_gate(
-            analysis, nodes, placements
-        )
+    healthy = {node.task for node in health.healthy}
+    leader = health.leader and health.leader.task
+
+    def replacement_order(node: DueVoter) -> tuple[bool, float, bool, str]:
+        return node.task in healthy, node.deadline or 0, node.task == leader, node.address
+
+    nodes = list(_find_due_voters(analysis, placements, notices))
+    if not nodes:
+        nodes = _find_wrong_zone_voters(analysis, placements)
+    nodes.sort(key=replacement_order)
+    if not nodes:
+        return DuePlan(now, ())
+    gate = _find_gate(analysis, nodes, circumstances)
+    if gate is None:
+        gate = _find_spacing_gate(analysis, nodes, placements)
     return DuePlan(now, tuple(nodes), gate.rule if gate else None, gate.why if gate else "")
 
 
@@ -215,27 +215,16 @@ def _find_due_voters(
     left to ECS, because the quorum doesn't need them."""
     addresses = {node.task: node.address for node in analysis.observation.voters}
     for placement in placements:
-        if placement.task not in addresses:
+        task, service = placement.task, placement.service
+        if task not in addresses:
             continue
         if placement.draining:
-            yield DueVoter(
-                addresses[placement.task],
-                placement.task,
-                placement.service,
-                ReplacementReason.DRAINING,
-                None,
-            )
-        elif retirements := retirements_of(
-            notices, arn_suffix(placement.task), placement.service, placement.created
-        ):
+            yield DueVoter(addresses[task], task, service, ReplacementReason.DRAINING, None)
+            continue
+        retirements = retirements_of(notices, arn_suffix(task), service, placement.created)
+        if retirements:
             deadline = min(retirements, key=lambda notice: notice.deadline or 0).deadline
-            yield DueVoter(
-                addresses[placement.task],
-                placement.task,
-                placement.service,
-                ReplacementReason.RETIRING,
-                deadline,
-            )
+            yield DueVoter(addresses[task], task, service, ReplacementReason.RETIRING, deadline)
 
 
 def _find_wrong_zone_voters(
@@ -243,10 +232,8 @@ def _find_wrong_zone_voters(
 ) -> list[DueVoter]:
     """Return the voters that ECS can't rebalance, in a zone whose loss would cost the quorum. A
     deployment fixes that, because ECS spreads the new tasks."""
-    voters, blocked = (
-        analysis.observation.voters,
-        {entry.task: entry for entry in placements if entry.unbalanced},
-    )
+    voters = analysis.observation.voters
+    blocked = {entry.task: entry for entry in placements if entry.unbalanced}
     zones = Counter(node.zone for node in voters if node.zone)
     return [
         DueVoter(
@@ -266,10 +253,8 @@ def _find_gate(
     Urgency overrides failing tasks, approvals and freezes. Even then, the cluster must be fully
     observed, and every voter except the first to be replaced must be healthy.
     """
-    cluster, urgent = (
-        analysis.observation,
-        any(node.is_urgent(analysis.observation.at) for node in nodes),
-    )
+    cluster = analysis.observation
+    urgent = any(node.is_urgent(analysis.observation.at) for node in nodes)
     if not circumstances.enabled:
         why = (
             "deployment.replace_due_nodes is false. Run `quorumshift deploy` before AWS stops a "
@@ -285,21 +270,21 @@ def _find_gate(
         return Gate(
             Rule.ONE_AT_A_TIME, "Waiting for the current deployment or replacement to finish."
         )
-    if circumstances.failed_at and cluster.at < (
-        retry_at := circumstances.failed_at + _BACKOFF_SECONDS[urgent]
-    ):
-        why = f"The last replacement failed and will be retried by {_format_time(retry_at)}."
-        return Gate(Rule.BACKOFF, f"{why} Run `quorumshift report` to see why.")
+    if circumstances.failed_at:
+        retry_at = circumstances.failed_at + _BACKOFF_SECONDS[urgent]
+        if cluster.at < retry_at:
+            why = f"The last replacement failed and will be retried by {_format_time(retry_at)}."
+            return Gate(Rule.BACKOFF, f"{why} Run `quorumshift report` to see why.")
     if circumstances.failing and not urgent:
         why = (
             "A task failed soon after starting, so node replacement is postponed until AWS's "
             "deadline is near."
         )
         return Gate(Rule.BACKOFF, f"{why} Run `quorumshift status` for next steps.")
-    if nodes[0].due is ReplacementReason.WRONG_ZONE and (
-        gate := _find_wrong_zone_gate(cluster.at, circumstances)
-    ):
-        return gate
+    if nodes[0].due is ReplacementReason.WRONG_ZONE:
+        gate = _find_wrong_zone_gate(cluster.at, circumstances)
+        if gate:
+            return gate
     if not urgent and (circumstances.needs_approval or circumstances.frozen):
         latest_start = _format_time(min(node.deadline or 0 for node in nodes) - URGENT_SECONDS)
         if circumstances.needs_approval:
@@ -343,11 +328,13 @@ def _find_spacing_gate(
 def _find_wrong_zone_gate(now: float, circumstances: Circumstances) -> Gate | None:
     """Return the rule that postpones a zone rebalance, if any. A rebalance has no deadline, so it
     waits indefinitely for an approval or a freeze, and for a day after any replacement."""
-    if circumstances.replaced_at and now < (
-        next_at := circumstances.replaced_at + _BACKOFF_SECONDS[False]
-    ):
-        why = f"A replacement ran recently, so the next one waits until {_format_time(next_at)}."
-        return Gate(Rule.BACKOFF, why)
+    if circumstances.replaced_at:
+        next_at = circumstances.replaced_at + _BACKOFF_SECONDS[False]  # never urgent
+        if now < next_at:
+            why = (
+                f"A replacement ran recently, so the next one waits until {_format_time(next_at)}."
+            )
+            return Gate(Rule.BACKOFF, why)
     if circumstances.needs_approval:
         return Gate(
             Rule.APPROVAL,

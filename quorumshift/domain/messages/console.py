@@ -71,9 +71,12 @@ class _ArnParts(NamedTuple):
 
 def _build_link(arn: str, path: Callable[[_ArnParts], str]) -> str:
     """Build a console link. Empty if ``arn`` is invalid, or its partition's console is unknown."""
-    prefix, *parts = arn.split(":", _ARN_PARTS - 1)
-    host = _HOSTS.get(parts[0]) if prefix == "arn" and len(parts) == _ARN_PARTS - 1 else None
-    if host is None:
+    parts = arn.split(":", _ARN_PARTS - 1)
+    if len(parts) != _ARN_PARTS:
         return ""
-    location = _ArnParts(*parts[2:])
+    prefix, partition, _, region, account, resource = parts
+    host = _HOSTS.get(partition)
+    if prefix != "arn" or host is None:
+        return ""
+    location = _ArnParts(region, account, resource)
     return f"https://{location.region}.{host}/{path(location)}"

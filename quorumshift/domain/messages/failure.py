@@ -76,7 +76,7 @@ class Failure:
         if not self.state and not self.advice:  # already rendered, or of Step Functions itself
             return self.cause[:_MAX_TEXT_LENGTH]
         facts = " ".join(f"{part.rstrip('. ')}." for part in (self.cause, self.state) if part)
-        advice = self.advice and f"{before_advice}Next: {self.advice.rstrip('. ')}."
+        advice = f"{before_advice}Next: {self.advice.rstrip('. ')}." if self.advice else ""
         return f"{facts}{advice}"[:_MAX_TEXT_LENGTH]
 
 
@@ -131,4 +131,5 @@ def ways_out(
 
 def command(name: str, execution: str, does: str) -> Command:
     """Build the suggestion ``quorumshift NAME EXECUTION``. The execution's name may be empty."""
-    return Command(f"quorumshift {name} {execution and shlex.quote(execution)}".rstrip(), does)
+    argument = shlex.quote(execution) if execution else ""
+    return Command(f"quorumshift {name} {argument}".rstrip(), does)

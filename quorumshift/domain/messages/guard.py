@@ -99,7 +99,7 @@ class GuardSender:
         if line.split()[1] not in OPERATING:
             return line
         options, dashes, rest = line.partition(" -- ")
-        region = self.region and f" --region {self.region}"
+        region = f" --region {self.region}" if self.region else ""
         return f"{options} --guard {self.name}{region}{dashes}{rest}"
 
     def addressing(self, text: str) -> str:
@@ -113,18 +113,16 @@ class GuardSender:
         (unless the first line already says so), and what to do. ``command`` is suggested if the
         text's advice doesn't include a command.
         """
-        first, *others = self.addressing(replace_addresses_with_names(text, self.names)).split(
-            "\n\n"
-        )
+        text = self.addressing(replace_addresses_with_names(text, self.names))
+        first, *others = text.split("\n\n")
         happened, _, advice = first.partition(" Next: ")
         quoted_command = f"`{self.pasteable(command)}`"
         if "`quorumshift " not in advice:
             advice = (
                 f"{advice} Run {quoted_command} for details." if advice else f"{quoted_command}."
             )
-        sentences = re.split(
-            r"(?<=\.) ", replace_addresses_with_names(self.serves or _HEALTH_UNKNOWN, self.names)
-        )
+        health = replace_addresses_with_names(self.serves or _HEALTH_UNKNOWN, self.names)
+        sentences = re.split(r"(?<=\.) ", health)
         availability = " ".join(sentence for sentence in sentences if sentence not in happened)
         if self.only_observes:
             availability = f"{availability} {NOT_GUARDED}".lstrip()

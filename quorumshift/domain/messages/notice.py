@@ -91,24 +91,23 @@ def compose(
         text = without_repeated_digest(text)
     link = link or execution_page(state.execution.id)
     subject = f"{service}: {headline.title}" + (f" ({error})" if error else "")
-    details, commands, links = (
-        _format_details(state, without),
-        [*commands],
-        [f"Console: {link}"] * bool(link),
-    )
-    paragraphs = [[subject], [lead] * bool(lead), details, [text]]
+    details = _format_details(state, without)
+    commands = [*commands]
+    links = [f"Console: {link}"] if link else []
+    paragraphs = [[subject], [lead] if lead else [], details, [text]]
     if isinstance(service, GuardSender):
         section = "" if headline.resolved else guard.RUNBOOK_SECTIONS.get(headline.event, "")
         if service.only_observes:
-            subject, section = f"{subject} [not guarded]", ""  # the runbook's commands would refuse
+            subject = f"{subject} [not guarded]"
+            section = ""  # the runbook's commands would refuse
         guard_details = [f"{'guard:':<13}{service.name}", f"{'ECS cluster:':<13}{service.cluster}"]
-        guard_details += (
-            [f"{'addresses:':<13}{addresses}"] if (addresses := service.addresses(text)) else []
-        )
+        if addresses := service.addresses(text):
+            guard_details.append(f"{'addresses:':<13}{addresses}")
         text = f"{lead} Cause: {text}" if lead else text
         paragraphs = [*service.opening(text, commands[0].line), guard_details + details]
         commands = [replace(entry, line=service.pasteable(entry.line)) for entry in commands]
-        links += [f"Runbook: quorumshift manual runbook#{section}"] * bool(section)
+        if section:
+            links.append(f"Runbook: quorumshift manual runbook#{section}")
     command_lines = (f"  {entry.line:<40}  {entry.does}" for entry in commands)
     paragraphs += [_format_evidence(state), ["Commands:", *command_lines], links]
     message = "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
@@ -122,9 +121,8 @@ def compose(
 
 def rollback_lead(headline: Headline, state: DeployState, names: VersionNames, error: str) -> str:
     """Return the opening sentence for a rollback with an ``error``, or else an empty string."""
-    verb = {Event.ROLLING_BACK: "Rolling back", Event.ROLLED_BACK: "Rolled back"}.get(
-        headline.event
-    )
+    verbs = {Event.ROLLING_BACK: "Rolling back", Event.ROLLED_BACK: "Rolled back"}
+    verb = verbs.get(headline.event)
     return f"{names.rollback_title(verb, state)} ({error})." if verb and error else ""
 
 
@@ -151,8 +149,8 @@ def approval_wanted(
     """Ask the operator to approve the traffic shift. ``link`` leads to the service's dashboard."""
     text = (
         f"Deployment {deployment} is waiting for your approval. You can test the new version at "
-        f"{test_url}. It has no production traffic yet. {check_summary} The deployment rolls back unless "
-        "it is approved within an hour."
+        f"{test_url}. It has no production traffic yet. {check_summary} The deployment rolls back "
+        "unless it is approved within an hour."
     )
     return _compose_approval_request(
         service, deployment, TRAFFIC, "waits for your approval", text, link
@@ -241,10 +239,12 @@ def health_changed(service: Sender, text: str, advice: str = "", *, well: bool) 
     """Report that the cluster's failure tolerance has changed since the last notification. ``well``
     means that it's healthy again, which resolves the alert."""
     title = f"the Raft cluster is {'healthy again' if well else 'not healthy'}"
-    default_advice = " Check the node's logs, then restore or replace the node."
-    next_step = f" Next: {advice}." if advice else "" if well else default_advice
+    if advice:
+        text += f" Next: {advice}."
+    elif not well:
+        text += " Check the node's logs, then restore or replace the node."
     headline = Headline(Event.UNHEALTHY, title, resolved=well)
-    return compose(service, headline, _build_minimal_state(), text + next_step, (STATUS, PLAN))
+    return compose(service, headline, _build_minimal_state(), text, (STATUS, PLAN))
 
 
 def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> Notification:
@@ -258,7 +258,8 @@ def failed_late(service: Sender, deployment: str, text: str, *, final: bool) -> 
     )
     text = (
         f"A voter failed shortly after deployment {deployment}: {text} If the new version is the "
-        f"cause, the other nodes are likely to fail too. {advice}, unless you know of another cause."
+        f"cause, the other nodes are likely to fail too. {advice}, unless you know of another "
+        "cause."
     )
     commands = (STATUS,) if final else (rollback, STATUS)
     headline = Headline(Event.FAILED_LATE, "a voter of the new version has failed")
@@ -279,10 +280,10 @@ def failed_again(service: Sender, deployment: str, text: str, advice: str) -> No
 def replacement_given_up(cluster: ClusterObservation) -> str:
     """Explain that ``quorumshift replace`` timed out, and that the node keeps running."""
     return (
-        f"Timed out replacing task {cluster.replacement.task if cluster.replacement else ''}, which is "
-        f"still a voter after {LONGEST_REPLACEMENT / 60:.0f} minutes. The task keeps running, and "
-        "the desired count is back to its previous value. Run `quorumshift plan` to see what "
-        "blocked the replacement."
+        f"Timed out replacing task {cluster.replacement.task if cluster.replacement else ''}, "
+        f"which is still a voter after {LONGEST_REPLACEMENT / 60:.0f} minutes. The task keeps "
+        "running, and the desired count is back to its previous value. Run `quorumshift plan` to "
+        "see what blocked the replacement."
     )
 
 
@@ -386,7 +387,8 @@ def quorum_lost(service: Sender, lost: LostQuorum) -> Notification:
 
 
 def _compose_outage_notice(service: Sender, title: str, text: str) -> Notification:
-    sender, commands = without_quorum(service), (_RECOVER, STATUS)
+    sender = without_quorum(service)
+    commands = (_RECOVER, STATUS)
     return compose(sender, Headline(Event.OUTAGE, title), _build_minimal_state(), text, commands)
 
 
@@ -434,13 +436,13 @@ def _format_details(state: DeployState, without: Collection[str]) -> list[str]:
         "request": request and request.what(),
         "description": request and request.description,
         "started by": request and request.initiator,
-        "replaces": state.preempted and f"{state.preempted}, which was preempted",
+        "replaces": f"{state.preempted}, which was preempted" if state.preempted else "",
         "from": arn_suffix(state.revision.old),
         "to": arn_suffix(state.revision.new),
         "image": state.revision.image,
         "traffic": request and state.deployment.id and request.deployment_config,
         "override": "the old nodes need only a quorum" if state.allows_degraded else "",
-        "alarms": ignored and f"ignored: {ignored}",
+        "alarms": f"ignored: {ignored}" if ignored else "",
         "build": state.build.log,
         "snapshot": state.saved and state.saved.location,
         "deployment": state.deployment.id,

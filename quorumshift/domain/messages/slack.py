@@ -31,7 +31,8 @@ def as_slack(subject: str, message: str) -> dict[str, Any]:
     phone shows in its notification.
     """
     subject, message = _parse_alarm_message(message) or (subject, message)
-    subject, message = one_line(subject), escape_control_characters(message)
+    subject = one_line(subject)
+    message = escape_control_characters(message)
     paragraphs = message.strip().split("\n\n")
     heading = (subject or paragraphs[0].partition("\n")[0]).strip() or "(empty message)"
     if paragraphs[0].strip() == heading:

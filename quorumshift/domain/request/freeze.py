@@ -68,25 +68,31 @@ def clean_freeze(text: str) -> str:
     days = [
         index
         for word in (day, last_day)
-        for index in range(7)
-        if _FULL_DAY_NAMES[index].startswith(word or "-")
+        for index, name in enumerate(_FULL_DAY_NAMES)
+        if word and name.startswith(word)
     ]
     if len(days) != 2:
         return text
-    end_day = days[1] if ends else (days[1] + 1) % 7
-    return f"{DAYS[days[0]]} {begins or '00:00'} - {DAYS[end_day]} {ends or '00:00'}"
+    start_day, end_day = days
+    if not ends:
+        end_day = (end_day + 1) % 7
+    return f"{DAYS[start_day]} {begins or '00:00'} - {DAYS[end_day]} {ends or '00:00'}"
 
 
 def parse_freeze(text: str) -> Freeze:
     """Parse one freeze. Raises ``ValueError`` with the expected form."""
     if weekly := _WEEKLY.fullmatch(text.strip()):
-        begins, ends = (_parse_weekly_time(*weekly.group(group, group + 1)) for group in (1, 3))
+        start_day, start_time, end_day, end_time = weekly.groups()
+        begins = _parse_weekly_time(start_day, start_time)
+        ends = _parse_weekly_time(end_day, end_time)
         if begins == ends:
             raise ValueError(f"{text!r} starts and ends at the same time")
         return Freeze(begins, ends if ends > begins else ends + _WEEK, weekly=True)
     if once := _ONCE.fullmatch(text.strip()):
-        begins, ends = (_parse_date_time(*once.group(group, group + 1)) for group in (1, 3))
-        if not once[4]:  # without an end time, the whole last day is included
+        start_day, start_time, end_day, end_time = once.groups()
+        begins = _parse_date_time(start_day, start_time)
+        ends = _parse_date_time(end_day, end_time)
+        if not end_time:  # the whole last day is included
             ends += timedelta(days=1)
         if ends <= begins:
             raise ValueError(f"{text!r} ends before it begins")
@@ -100,7 +106,8 @@ def parse_freeze(text: str) -> Freeze:
 def frozen_until(freezes: Iterable[Freeze], now: datetime) -> datetime | None:
     """Return the local time at which deployments are allowed again, or ``None`` if they're allowed
     now. Adjacent and overlapping freezes count as one."""
-    periods, end = tuple(freezes), now
+    periods = tuple(freezes)
+    end = now
     for _ in range((len(periods) + 1) ** 2):  # bounded, because weekly freezes may never end
         later = max((period.until(end) or end for period in periods), default=end)
         if later == end:

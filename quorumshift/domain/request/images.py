@@ -88,8 +88,8 @@ def complete(image: str, own_uri: str) -> ImageReference:
     registry, _, name = own_uri.partition("/")
     if not reference.registry and reference.name not in ("", name):
         raise InvalidRequest(
-            f"image: {image!r} has no registry and does not match this service's repository {own_uri}; "
-            "use the full image URI"
+            f"image: {image!r} has no registry and does not match this service's repository "
+            f"{own_uri}; use the full image URI"
         )
     return replace(reference, registry=reference.registry or registry, name=reference.name or name)
 
@@ -131,8 +131,8 @@ def refuse_stranger(
         return
     raise InvalidRequest(
         f"image: {image!r} is in repository {repository(reference)}, but this service only allows "
-        f"images from {', '.join((own_uri, *allow))}. Push the image to an allowed repository, or add "
-        "its repository to [images] allow in quorumshift.toml and deploy the stack"
+        f"images from {', '.join((own_uri, *allow))}. Push the image to an allowed repository, or "
+        "add its repository to [images] allow in quorumshift.toml and deploy the stack"
     )
 
 
@@ -142,8 +142,8 @@ def refuse_unpinned(reference: ImageReference, image: str, own_uri: str) -> None
     if reference.digest or is_own(reference, own_uri):
         return
     raise InvalidRequest(
-        f"image: cannot look up the digest of {image!r} because the image is not in {own_uri}; specify "
-        f"it as {reference.registry}/{reference.name}@sha256:…"
+        f"image: cannot look up the digest of {image!r} because the image is not in {own_uri}; "
+        f"specify it as {reference.registry}/{reference.name}@sha256:…"
     )
 
 
@@ -162,7 +162,9 @@ def is_mutable(tag: str, mutability: str, exclusions: Sequence[str]) -> bool:
     ``mutability`` is reversed for tags that match ``exclusions`` (ECR API Reference,
     PutImageTagMutability)."""
     excluded = any(fnmatch.fnmatchcase(tag, pattern) for pattern in exclusions)
-    return mutability.startswith("IMMUTABLE") == (excluded and mutability.endswith("EXCLUSION"))
+    is_immutable = mutability.startswith("IMMUTABLE")
+    is_reversed = excluded and mutability.endswith("EXCLUSION")
+    return is_immutable if is_reversed else not is_immutable
 
 
 def is_archived(status: str) -> bool:
@@ -216,8 +218,8 @@ def why_self_promoting(
     if not assignments:
         return ""
     return (
-        f"{revision} does not set {and_list(assignments)}, so new nodes would become voters before they "
-        "are tested, and a rollback would stop voters. Register a revision that sets this in the "
-        "container's environment variables, then run `quorumshift deploy --task-definition "
+        f"{revision} does not set {and_list(assignments)}, so new nodes would become voters before "
+        "they are tested, and a rollback would stop voters. Register a revision that sets this in "
+        "the container's environment variables, then run `quorumshift deploy --task-definition "
         "REVISION`"
     )

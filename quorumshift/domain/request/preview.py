@@ -55,12 +55,11 @@ def _find_differences(path: str, before: Any, after: Any) -> Iterator[Change]:
     compared member by member, and anything else as a whole."""
     if before == after:
         return
-    old_members, new_members = _index_by_name(before), _index_by_name(after)
+    old_members = _index_by_name(before)
+    new_members = _index_by_name(after)
     if isinstance(before, list) or isinstance(after, list):  # a missing list counts as an empty one
-        old_members, new_members = (
-            _index_by_name([] if before is _MISSING else before),
-            _index_by_name([] if after is _MISSING else after),
-        )
+        old_members = _index_by_name([] if before is _MISSING else before)
+        new_members = _index_by_name([] if after is _MISSING else after)
     if old_members is None or new_members is None:
         hidden = any(part in _HIDDEN_KEYS for part in path.split("."))
         yield Change(path, _format_value(before, hidden), _format_value(after, hidden))

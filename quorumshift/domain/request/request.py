@@ -214,8 +214,8 @@ def parse_request(
     """
     if not isinstance(document, dict):
         raise InvalidRequest(
-            f"the input must be a JSON object, not {_describe_json_type(document)}; use {{}} or a request such as "
-            f'{{"taskDefinition": "previous"}}'
+            f"the input must be a JSON object, not {_describe_json_type(document)}; use {{}} "
+            f'or a request such as {{"taskDefinition": "previous"}}'
         )
     _reject_unknown_keys(document, KEYS, "")
     _reject_conflicting_targets(document)
@@ -224,6 +224,7 @@ def parse_request(
     _allow_only_in_rollback(document, "skipSnapshot", "decide to skip the snapshot")
     _allow_only_in_rollback(document, "asServed", "decide to roll back")
     _allow_only_in_rollback(document, "skipBake", "decide to skip the bake")
+    ignores_alarms = _read_flag(document, "ignoreAlarms")
     return Request(
         deployment_config=_read_deployment_config(document, check_strategy, minutes)
         or default_config,
@@ -233,7 +234,7 @@ def parse_request(
         description=_read_string(document, "description", LONGEST_DESCRIPTION) or "",
         initiator=_read_string(document, "initiator", _MAX_TEXT_LENGTH) or "",
         when_busy=_read_when_busy(document),
-        ignore_alarms=(ignores_alarms := _read_flag(document, "ignoreAlarms")),
+        ignore_alarms=ignores_alarms,
         irreversible=_read_flag(
             document, "irreversible", default=irreversible and not ignores_alarms
         ),
@@ -352,21 +353,21 @@ def _read_deployment_config(
     """Return the requested traffic strategy, if any. The engine must support it, and its shift must
     take less than ``minutes``."""
     text = _read_string(document, "deploymentConfig", _MAX_TEXT_LENGTH)
-    if text is not None:
-        try:
-            check_strategy(text)
-        except ValueError as error:
-            raise _build_value_error("deploymentConfig", text, str(error)) from None
-    if (
-        text is not None
-        and minutes is not None
-        and (shift_minutes := minutes_in_all(text)) >= minutes
-    ):
+    if text is None:
+        return None
+    try:
+        check_strategy(text)
+    except ValueError as error:
+        raise _build_value_error("deploymentConfig", text, str(error)) from None
+    if minutes is None:
+        return text
+    shift_minutes = minutes_in_all(text)
+    if shift_minutes >= minutes:
         raise _build_value_error(
             "deploymentConfig",
             text,
-            f"the traffic shift takes {shift_minutes} minutes, but deployment.deadline_minutes leaves "
-            f"only {minutes}. Choose a faster shift, or increase the deadline",
+            f"the traffic shift takes {shift_minutes} minutes, but deployment.deadline_minutes "
+            f"leaves only {minutes}. Choose a faster shift, or increase the deadline",
         )
     return text
 
@@ -392,7 +393,8 @@ def _read_string(
     text = document[key]
     if not isinstance(text, str):
         raise InvalidRequest(
-            f"{key_prefix}{key}: expected a string, not {_describe_json_type(text)}; quote the value or omit the key"
+            f"{key_prefix}{key}: expected a string, not {_describe_json_type(text)}; quote the "
+            "value or omit the key"
         )
     if len(text) > max_length:
         raise InvalidRequest(
