@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import Colour, MemberListSource, Rep
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.rules import Gate, ReplacementReason, Rule
-from quorumshift.guard.decisions import nodes
+from quorumshift.guard.decisions import membership
 from quorumshift.guard.decisions.nodes import next_move
 from quorumshift.guard.model.observation import health_text
 from tests.domain.handover.model.worlds import ETCD
@@ -564,7 +564,7 @@ def test_only_a_voter_that_is_down_and_due_makes_room_for_a_learner_without_a_sl
 
 def test_the_planner_gets_the_locks_as_given_so_it_changes_only_members(monkeypatch):
     asked = []
-    monkeypatch.setattr(nodes, "plan", lambda *given: asked.append(given) or plan(*given))
+    monkeypatch.setattr(membership, "plan", lambda *given: asked.append(given) or plan(*given))
     text = "good0 good0 good0 new1 new1 good0:failed > new1"
     foreign = OUTSIDE | {"locked_until": LATER, "colour": Colour.GREEN} | PINNED
     moved(text, n2=UNLOCKED, n3=OUTSIDE | {"colour": Colour.GREEN}, n4=foreign, n5=DEAD | LEARNS)

@@ -17,8 +17,8 @@ from quorumshift.domain.text import and_list
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import Node
+    from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
     from quorumshift.guard.decisions.gates import GateContext
-    from quorumshift.guard.decisions.nodes import ReplacementPlanner
 
 
 class During(Flag):

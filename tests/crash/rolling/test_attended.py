@@ -7,8 +7,8 @@ import pytest
 from quorumshift.cli import guard_views as commands
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.guard.decisions import advice, problem_nodes, rescue, verdict
+from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 from quorumshift.guard.decisions.duties import warnings
-from quorumshift.guard.decisions.nodes import ReplacementPlanner
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.attended import ATTENDED_ENGINES, NO_EVENTS, SPOKEN_AGAINST, AttendedWorld

@@ -10,8 +10,9 @@ import pytest
 from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.guard.aws.fleet import NamedAlarms
 from quorumshift.guard.decisions import baking, completion, decision, gates, verdict
+from quorumshift.guard.decisions import nodes as node_moves
+from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 from quorumshift.guard.decisions.duties import unfollowed
-from quorumshift.guard.decisions.nodes import ReplacementPlanner
 from quorumshift.usecases.custom_checks import OwnChecks
 from quorumshift.usecases.maintenance import Maintainer
 from tests.crash import machines
@@ -350,7 +351,8 @@ def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expect
         return replace(view, reports={**view.reports, **own})
 
     monkeypatch.setattr(RollingWorld, "_observe", with_sole_copies)
-    monkeypatch.setattr("quorumshift.guard.decisions.nodes._drain", lambda node: None)
+    for module in ("node_steps", "membership"):
+        monkeypatch.setattr(f"quorumshift.guard.decisions.{module}.plan_drain", lambda node: None)
     assert ends("joining", faults) == [expected]
     assert ends("static", faults) == ["Deployed"]  # its data outlive the task
 
@@ -415,7 +417,7 @@ PLANTED = {
     ),
     "the dead voters of a version that votes by itself stay": (
         ("joining,outside,hold", "bad:crashes@0 task@600#9", "quorum"),
-        (ReplacementPlanner, "_remove_dead", lambda self: None),
+        (node_moves, "plan_dead_voter_removal", lambda planner: None),
     ),
     "alarms are not read": (
         ("one-more,outside", "bad:alarm@0", "bad"),
@@ -441,8 +443,8 @@ PLANTED = {
 
 
 def _outdated_and_locked(cluster):
-    nodes = (node for node in cluster.tasks if not cluster._is_current(node))
-    return [node for node in nodes if cluster._is_locked(node)]
+    nodes = (node for node in cluster.tasks if not cluster.is_current(node))
+    return [node for node in nodes if cluster.is_locked(node)]
 
 
 @pytest.mark.slow

@@ -7,7 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.guard.decisions.nodes import ReplacementPlanner, next_move
+from quorumshift.guard.decisions import membership
+from quorumshift.guard.decisions.nodes import next_move
 from tests.crash.rolling.scheduler import SHAPES, Shape
 from tests.domain.handover.model.rolling import Rolling, fragile
 from tests.domain.handover.model.worlds import Flaw
@@ -112,6 +113,6 @@ def test_a_planted_bug_is_found(shape, decide, flaw):
 
 
 def test_a_promotion_beside_a_frozen_voter_is_found(monkeypatch):
-    monkeypatch.setattr(ReplacementPlanner, "_before_vote", lambda *_: None)
+    monkeypatch.setattr(membership, "_plan_before_promotion", lambda *_: None)
     with pytest.raises(Flaw, match="the locked voters are no quorum: promote"):
         Rolling(SHAPES["one-more"]).run(faults=1, changes=0)

@@ -1,0 +1,396 @@
+"""Decides which nodes are due for replacement, in what order, and which rule holds each.
+
+The guard replaces unhealthy nodes first, then any node whose data differs from the others', and
+then nodes left over from an unfinished deployment. When a new voter has joined, the guard removes
+the old voter in the same Availability Zone. Otherwise, the current leader is replaced last.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from functools import cached_property
+
+from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
+from quorumshift.domain.cluster.replica_consistency import damaged_members, kept_by_alarm
+from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
+from quorumshift.domain.handover.goal import choose_voters
+from quorumshift.domain.handover.locks import has_external_protection
+from quorumshift.domain.rules import DueNode, Gate, ReplacementReason, Rule
+from quorumshift.guard.decisions.outage import may_be_cluster_wide_unreadiness
+from quorumshift.guard.decisions.rules import GATES, RULES, ForOneNode
+from quorumshift.guard.model.services import ServiceTasks, may_run_beside
+
+_FEWEST_DECLARED = 2
+
+
+class ReplacementPlanner:
+    """One observation of the nodes, with what follows from it. ``rules`` asks its predicates."""
+
+    def __init__(
+        self,
+        facts: ClusterAnalysis,
+        services: Sequence[ServiceTasks],
+        gate: Gate | None,
+        managed: bool,
+        odd: Collection[str],
+        proving: Collection[str],
+        skips: Collection[Rule],
+        rolls_back: bool,
+        overruled: bool,
+    ) -> None:
+        self.facts = facts
+        self.services = services
+        self.gate = gate
+        self.managed = managed
+        self.observation = cluster = facts.observation
+        self.odd = odd
+        self.alarmed = damaged_members(cluster)
+        self.proving = proving
+        self.skips = skips
+        self.unlocked = {task for service in services for task in service.unlocked}
+        self.rolls_back = rolls_back
+        self.overruled = overruled
+        self.known: bool = facts.known and not cluster.unsupported
+        self.automatic = managed and facts.capabilities.automatic_promotion
+        self.homes = {task: service for service in services for task in service.tasks}
+        self.tasks = [node for node in cluster.nodes if node.task]
+        self.live = [node for node in cluster.voters if node.task]
+        self.healthy = [node for node in self.live if node in facts.health.healthy]
+        self.learners = [
+            node for node in self.tasks if node.role is RaftRole.LEARNER and self.is_current(node)
+        ]
+        # `replace` has added a task, and that one takes the place of the node that leaves.
+        desired = (
+            min(cluster.desired, cluster.replacement.tasks)
+            if cluster.replacement
+            else cluster.desired
+        )
+        wanted = min(cluster.desired_voters, facts.policy.wanted_voters(desired) or desired)
+        fewest = _FEWEST_DECLARED if cluster.declared else facts.policy.minimum_voters
+        self.wanted = max(wanted, min(fewest, len(cluster.voters)))
+        self.beside = not managed and may_run_beside(services)
+        self.surplus = len(self.live) > self.wanted
+        # One service may lose its voter while another has two. The total then looks right.
+        gaps = [service.desired - self.count_voters(service) for service in services] or [0]
+        self.short = len(self.live) < self.wanted or min(gaps) < 0 < max(gaps)
+        self.whole = len(self.healthy) == len(cluster.voters) and not (
+            self.short or cluster.incomplete
+        )
+
+    # Which nodes are due, and in which order
+
+    @cached_property
+    def due(self) -> dict[str, ReplacementReason]:
+        """Address → why that node is due."""
+        outdated = [
+            node
+            for node in (self.live if self.managed else self.tasks)
+            if not self.is_current(node)
+        ]
+        if self.observation.declared and not outdated:  # each may be the one that a scale-in takes
+            crowded = (
+                node for node in self.tasks if self.count_free_locks(self.service_of(node)) < 0
+            )
+            return {
+                node.address: self._why_due(node, ReplacementReason.SURPLUS) for node in crowded
+            }
+        if any(service.outdated for service in self.services) or not self.managed:
+            return {
+                node.address: self._why_due(node, ReplacementReason.OUTDATED) for node in outdated
+            }
+        unwanted = (node for node in self.live if node.address not in self._chosen)
+        return {
+            node.address: ReplacementReason.ASKED_FOR
+            if node.leaving
+            else self._why_due(node, ReplacementReason.SURPLUS)
+            for node in unwanted
+        }
+
+    def _why_due(self, node: Node, otherwise: ReplacementReason) -> ReplacementReason:
+        if self.known and node not in self.healthy:
+            return ReplacementReason.UNHEALTHY
+        return self.service_of(node).due.get(str(node.task), otherwise)
+
+    @cached_property
+    def _chosen(self) -> frozenset[str]:
+        """The current nodes that should vote."""
+        chosen: list[str] = []
+        for service in self.services:
+            own_nodes = [
+                node
+                for node in self.tasks
+                if node.task in service.current and not node.other_cluster
+            ]
+            size = self.wanted if len(self.services) == 1 else max(1, service.desired)
+            chosen += choose_voters(
+                (node for node in own_nodes if not node.leaving), size, self.observation.at
+            )
+        return frozenset(chosen)
+
+    @cached_property
+    def queue(self) -> list[Node]:
+        """The due nodes, in the order of their turns."""
+        return sorted(
+            (node for node in self.tasks if node.address in self.due), key=self._queue_key
+        )
+
+    def _queue_key(self, node: Node) -> tuple[object, ...]:
+        """Return the sort key of a due node. ``False`` sorts first."""
+        service = self.service_of(node)
+        begun = self.count_voters(service) > service.desired or any(
+            self.service_of(other) is service for other in self.learners
+        )
+        return (
+            not service.may_retire or has_external_protection(node, self.observation.at),
+            node in self.healthy,
+            node.report is not None,  # the quorum may need one that only lags
+            not begun,
+            self.is_locked(node),  # ECS may be stopping one that is not
+            node.raft_id not in self.alarmed,
+            node.raft_id not in self.odd,
+            not (self.gate and node.task in self.gate.exempt),
+            node.task not in service.unproven,
+            not service.has_failures,  # a node that keeps crashing looks healthy in between
+            service.due.get(str(node.task))
+            is not ReplacementReason.DRAINING,  # it may end at any time
+            bool(node.report and node.report.cannot_leave),
+            -self.count_instance_peers(node),
+            -self._voters_by_zone[
+                node.zone
+            ],  # a new voter takes the place of the old one in its zone
+            node is self.facts.health.leader,
+            node.address,
+        )
+
+    @cached_property
+    def _voters_by_zone(self) -> Counter[str]:
+        """Zone → its voters, with the next new one if that can be in this zone."""
+        spares = [] if self.surplus else self.list_all_spares()
+        coming = {node.zone for node in self.learners or spares}
+        return Counter([*(node.zone for node in self.live), *coming])
+
+    def count_instance_peers(self, node: Node) -> int:
+        """How many other voters and learners end with its instance."""
+        others = (other for other in (*self.live, *self.learners) if other is not node)
+        return sum(other.instance == node.instance for other in others) if node.instance else 0
+
+    # The rules
+
+    @cached_property
+    def victim(self) -> Node | None:
+        """The due node whose turn it is, or whose swap has begun."""
+        return next((node for node in self.queue[:1] if not self._rule_for(node)), None)
+
+    def _rule_for(self, node: Node) -> Rule | None:
+        """Return the first rule that holds a due node."""
+        first_gate = next(iter(GATES))
+        for rule, row in RULES.items():
+            if rule is first_gate and (gate := self._gate_for(node)):
+                return gate
+            if isinstance(row, ForOneNode) and rule not in self.skips and row.holds(self, node):
+                return rule
+        return None
+
+    def _gate_for(self, node: Node) -> Rule | None:
+        """Return the rule under which the gate, or a bad version, holds this node."""
+        if self._is_gated_by_last_node(node):
+            return Rule.ONE_AT_A_TIME
+        if self.gate and self.gate.rule not in self.skips and self._is_gated(node):
+            return self.gate.rule
+        return Rule.BAD_VERSION if self._has_bad_successor(node) else None
+
+    def has_twins(self) -> bool:
+        """Whether a static node runs twice."""
+        twice = (service for service in self.services if len(service.tasks) > service.desired)
+        static = not (self.managed or self.beside)
+        return static and any(service.outdated or service.desired <= 1 for service in twice)
+
+    def _has_stand_in(self, node: Node) -> bool:
+        """Whether the cluster relies on a new node beside this broken one. That one needs its lock,
+        or a rollback would take a second node down."""
+        return node not in self.healthy and any(other in self.healthy for other in self.surge_nodes)
+
+    def _is_gated(self, node: Node) -> bool:
+        """Whether the gate holds this node. A swap that has begun is finished, unless the gate
+        undoes it."""
+        if self.gate and RULES[self.gate.rule].judges_version and self._has_stand_in(node):
+            return False
+        if self.gate and node.task in self.gate.exempt:
+            return False
+        swapping = self.managed and not self.automatic and (self.surplus or self.learners)
+        return bool(self.gate and (RULES[self.gate.rule].undoes_swap or not swapping))
+
+    def _is_gated_by_last_node(self, node: Node) -> bool:
+        """Whether the cluster is not stable yet because an earlier node is being replaced."""
+        stabilising = self.gate is not None and self.gate.rule is Rule.STABILISING
+        return stabilising and self._is_gated(node) and self.awaits_successor()
+
+    def _has_bad_successor(self, node: Node) -> bool:
+        """Whether its service may retire no node, and none stands in for this one yet."""
+        return not (self.service_of(node).may_retire or self._has_stand_in(node))
+
+    def is_protected_by_others(self, node: Node) -> bool:
+        """Whether somebody else has protected its task."""
+        return has_external_protection(node, self.observation.at)
+
+    def is_behind_another(self, node: Node) -> bool:
+        """Whether another node comes first, or is still being replaced."""
+        return node is not self.queue[0] or self.awaits_successor()
+
+    def lacks_successor(self, node: Node) -> bool:
+        """Whether a new declared node must be ready beside this one, and is not."""
+        comes_first = self.beside and self.service_of(node).surges and not self.is_current(node)
+        is_there = any(other in self.healthy for other in self.surge_nodes)
+        return comes_first and node in self.healthy and self.is_locked(node) and not is_there
+
+    @cached_property
+    def surge_nodes(self) -> list[Node]:
+        """The new declared nodes that run beside all the wanted ones."""
+        new = (node for node in self.tasks if self.is_current(node) and not self.is_locked(node))
+        return [*new] if self.beside and len(self.tasks) > self.observation.desired else []
+
+    def why_alarm_keeps(self, node: Node) -> str:
+        """Say why an alarm of the cluster keeps this node; empty: none does. A node that does not
+        answer has no copy to keep."""
+        return kept_by_alarm(self.observation, node) if node.report else ""
+
+    def why_no_room(self, node: Node) -> str:
+        """Say which node that stays lacks room, and so keeps this one; empty: none does."""
+        for other in self.tasks if node.report else ():
+            if other.report and other.report.no_space_reason and other.address not in self.due:
+                return (
+                    f"{other.address} {other.report.no_space_reason}, so {node.address} cannot be "
+                    "replaced yet."
+                )
+        return ""
+
+    def due_nodes(self) -> tuple[DueNode, ...]:
+        """Return the due nodes in order, each with the rule that holds it."""
+
+        def rule(node: Node) -> Rule | None:
+            waits = node is self.victim and not (self.surplus or self.must_stop_as_voter(node))
+            unready = waits and not self.list_spares(self.service_of(node))
+            return Rule.SUCCESSOR_NOT_READY if unready else self._rule_for(node)
+
+        return tuple(
+            DueNode(node.address, self.due[node.address], rule(node)) for node in self.queue
+        )
+
+    def awaits_successor(self) -> bool:
+        """Whether an earlier node is still being replaced, or one that stays is down."""
+        if self.managed:
+            down = any(
+                node.address not in self.due and node not in self.healthy for node in self.live
+            )
+            return down or self.short or len(self.observation.voters) != len(self.live)
+        counted = [node for node in self.tasks if node in self.healthy or not self.is_current(node)]
+        counted = [node for node in self.tasks if node in counted or self._only_echoes(node)]
+        return any(
+            sum(node.task in service.tasks for node in counted) < service.desired
+            for service in self.services
+        )
+
+    def _only_echoes(self, node: Node) -> bool:
+        """Whether a declared node says no because another is away."""
+        return (
+            bool(node.report)
+            and self.is_locked(node)
+            and may_be_cluster_wide_unreadiness(self.observation)
+        )
+
+    def lacks_locks(self, victim: Node) -> bool:
+        """Whether a second voter would be without a lock: the desired count is too low, or somebody
+        else's protection takes a slot."""
+        unlocked = sum(not self.is_locked(node) for node in self.healthy if node is not victim)
+        return self.observation.desired < self.wanted or unlocked > max(
+            0, len(self.live) - self.wanted
+        )
+
+    def is_needed(self, node: Node) -> bool:
+        """Whether the cluster cannot spare this node now. A voter that answers counts for the
+        quorum, even if it lags. A node that the server needs stays, whether or not it's healthy."""
+        if node.why_needed:
+            return True
+        others = sum(other is not node for other in self.healthy)
+        if node in self.healthy and not self.whole:
+            return True
+        if self.observation.declared:
+            return self._is_declared_node_needed(node)
+        return node.report is not None and others < quorum(len(self.observation.voters))
+
+    def _is_declared_node_needed(self, node: Node) -> bool:
+        """Whether a declared cluster cannot spare this node. A ready node goes only while all
+        others are ready, and the cluster can spare it. One that is not ready goes if only one is
+        missing, or was taken down already. A bad version's nodes do not wait for each other, unless
+        every node says no: that may be about just one. If one of them is silent, it is that one.
+        """
+        down = [other for other in self.tasks if other not in (*self.healthy, *self.surge_nodes)]
+        others = [other for other in down if other is not node]
+        if node in self.healthy:
+            return bool(others)
+        if (
+            not (others and self.is_locked(node))
+            or len(self.healthy) >= self.observation.desired - 1
+        ):
+            return False
+        if node.report is None and may_be_cluster_wide_unreadiness(self.observation):
+            return False
+        are_bad = all(other.task in self.service_of(other).unproven for other in down)
+        is_own = bool(self.healthy) or node.report is None
+        return not (are_bad and is_own and all(map(self.is_locked, others)))
+
+    # Queries that the other modules share
+
+    def count_free_locks(self, service: ServiceTasks) -> int:
+        """How many more of its tasks ECS would protect."""
+        own_nodes = (node for node in self.tasks if node.task in service.tasks)
+        return service.desired - sum(map(self.is_locked, own_nodes))
+
+    def must_stop_as_voter(self, victim: Node) -> bool:
+        """Whether its task must stop while it votes: it is restarted, or it leads a Raft that
+        cannot move leadership, and its successor votes."""
+        if not self.managed:
+            return True
+        if self.surplus or self.is_current(victim):
+            return self.surplus and self.is_immovable_leader(victim)
+        service = self.service_of(victim)
+        # A task that fails its health check may be what keeps ECS from making room for another.
+        starting = any(
+            node.task in service.current and node not in self.live for node in self.tasks
+        )
+        in_the_way = victim not in self.healthy and not victim.ready and not starting
+        return in_the_way or not (service.surges or self.list_spares(service))
+
+    def is_immovable_leader(self, node: Node) -> bool:
+        return node is self.facts.health.leader and not self.facts.capabilities.leadership_transfer
+
+    def list_all_spares(self) -> list[Node]:
+        """Return the tasks that could become voters, across all services."""
+        return [node for service in self.services for node in self.list_spares(service)]
+
+    def list_spares(self, service: ServiceTasks) -> list[Node]:
+        """Return the service's current tasks that could get a vote, a learner first. A bad version
+        has none."""
+        candidates = (
+            node
+            for node in self.tasks
+            if node.task in service.current and service.may_retire and not node.other_cluster
+            if node.role is RaftRole.LEARNER or (node.role is RaftRole.NON_MEMBER and node.ready)
+            if service.outdated or node.address in self._chosen
+        )
+        return sorted(
+            candidates, key=lambda node: (node.role is not RaftRole.LEARNER, node.address)
+        )
+
+    def service_of(self, node: Node) -> ServiceTasks:
+        return self.homes[str(node.task)]
+
+    def count_voters(self, service: ServiceTasks) -> int:
+        return sum(node.task in service.tasks for node in self.live)
+
+    def is_current(self, node: Node) -> bool:
+        return node.task not in self.service_of(node).outdated
+
+    def is_locked(self, node: Node) -> bool:
+        return node.address in self.facts.locked
