@@ -1,5 +1,5 @@
-"""Finds the nodes that ECS does not keep running. Only the tasks' history tells that from a
-restart."""
+"""Finds the services whose tasks are missing or keep crashing. Only the task history distinguishes
+these from a normal restart."""
 
 from __future__ import annotations
 
@@ -7,13 +7,14 @@ from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.services import ServiceState
 
 _RESTART_SECONDS = 300.0
-"""By then ECS has replaced a task, and the successor has shown whether it lasts."""
-_FAILURES, _FAILING_SECONDS = 3, 600.0
-"""Tasks keep failing if so many have, over so long a time."""
+"""The time for ECS to replace a task, and for the successor to show whether it stays up."""
+_MIN_CRASH_LOOP_FAILURES = 3
+_MIN_CRASH_LOOP_SECONDS = 600.0
 
 
 def lacking_tasks(observation: Observation) -> list[str]:
-    """Return the services that lack a task; in a deployment, for longer than a restart takes."""
+    """Return the services that are below their desired count. During a deployment, ignore those
+    that may just be restarting."""
     is_deploying = observation.state.has_open_deployment
     return [
         service.name
@@ -24,23 +25,29 @@ def lacking_tasks(observation: Observation) -> list[str]:
 
 
 def _may_be_restarting(service: ServiceState, now: float) -> bool:
-    ends = (task.exited or now for task in service.tasks if not task.wanted)
-    return any(now - end < _RESTART_SECONDS for end in ends)
+    exit_times = (task.exited or now for task in service.tasks if not task.wanted)
+    return any(now - exited_at < _RESTART_SECONDS for exited_at in exit_times)
 
 
 def crashing(observation: Observation) -> list[str]:
     """Return the services with a node whose tasks keep failing, even if it is up just now."""
-    return [service.name for service in observation.services if _crashes(service, observation.at)]
+    return [
+        service.name
+        for service in observation.services
+        if _is_in_crash_loop(service, observation.at)
+    ]
 
 
-def _crashes(service: ServiceState, now: float) -> bool:
+def _is_in_crash_loop(service: ServiceState, now: float) -> bool:
+    """Whether tasks have failed repeatedly and recently, and too few older tasks survive to fill
+    the service."""
     failed = [task for task in service.current if task.failure]
-    if len(failed) < _FAILURES:
+    if len(failed) < _MIN_CRASH_LOOP_FAILURES:
         return False
-    last = failed[-1]
-    lasting = sum(task.wanted and task.created <= last.created for task in service.tasks)
+    last_failed = failed[-1]
+    survivors = sum(task.wanted and task.created <= last_failed.created for task in service.tasks)
     return (
-        lasting < service.desired
-        and last.created - failed[0].created >= _FAILING_SECONDS
-        and now - max(last.created, last.exited) < _RESTART_SECONDS
+        survivors < service.desired
+        and last_failed.created - failed[0].created >= _MIN_CRASH_LOOP_SECONDS
+        and now - max(last_failed.created, last_failed.exited) < _RESTART_SECONDS
     )

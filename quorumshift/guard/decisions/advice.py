@@ -1,7 +1,11 @@
-"""Says what the operator should do next about the nodes. Messages and ``status`` both ask here.
+"""Words the operator's next step, for both notifications and ``status``.
 
-A command that the advice names must work in that very state, and do no harm. So the advice names
-none where only a person can tell, as when a node may serve behind a fault of our network.
+A suggested command must work in the current state and do no harm. So no command is suggested if
+only a person can decide, for example if a node may be serving clients while the guard can't reach
+it.
+
+Advice is a clause, or an empty string if there is none. A *serial tool* is a deployment tool that
+updates one service at a time. ``availability`` and ``problem_nodes`` detect the problems.
 """
 
 from __future__ import annotations
@@ -51,7 +55,9 @@ from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 
-_BLIND = "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
+_CHECK_CONNECTIVITY = (
+    "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
+)
 READ_LOGS = "leave all tasks running and check the node logs"
 WITHOUT_SNAPSHOT = (
     "fix the snapshot error, and the deployment will continue automatically. To continue without "
@@ -59,38 +65,45 @@ WITHOUT_SNAPSHOT = (
 )
 
 
-def next_step(observation: Observation, limits: GuardSettings) -> str:
-    """Return the most urgent thing to do, as a clause; empty: nothing, or to end a hold."""
-    if urgent := find_urgent_advice(observation, limits):
+def next_step(observation: Observation, settings: GuardSettings) -> str:
+    """Return the operator's most urgent next step. The result is empty if there's nothing to do
+    other than end a hold."""
+    if urgent := find_urgent_advice(observation, settings):
         return urgent
     if find_held_record(observation):
         return ""
     if observation.unlock:
-        return _advice_while_unlocked(observation, limits)
-    if names := unreachable_despite_quorum(observation, limits):
+        return _advise_while_unlocked(observation, settings)
+    if names := unreachable_despite_quorum(observation, settings):
         return (
             "leave all tasks running and check the network path from the guard's Lambda functions "
             f"to {and_list(names)}, including security groups and network ACLs"
         )
     record = find_open_or_held_record(observation)
-    watch = observation.state.watch if observation.state.has_failed_late and not record else None
-    if watch and not watch.no_way_back:
-        back = "run `quorumshift rollback`, unless you know that the new version is not the cause"
-        return _after_failure("deploy a fixed version" if watch.irreversible else back, watch)
-    first = f"{LOOK_OUTSIDE}. Then " if watch else ""
-    if names := _broken_and_not_reached(observation, limits):
+    failed_watch = (
+        observation.state.watch if observation.state.has_failed_late and not record else None
+    )
+    if failed_watch and not failed_watch.no_way_back:
+        rollback_advice = (
+            "run `quorumshift rollback`, unless you know that the new version is not the cause"
+        )
+        return _append_late_failure(
+            "deploy a fixed version" if failed_watch.irreversible else rollback_advice, failed_watch
+        )
+    prefix = f"{LOOK_OUTSIDE}. Then " if failed_watch else ""
+    if names := _list_broken_services_awaiting_update(observation, settings):
         return (
             f"the deployment is waiting for {and_list(names)}, which your deployment tool hasn't "
             f"updated yet. Check the logs, then deploy a fix or this version to {names[0]} first. "
             f"If a restart on the old version is enough, use `replace {names[0]}`"
         )
-    is_unsure = watch and may_be_cluster_wide_unreadiness(
+    is_cause_unclear = failed_watch and may_be_cluster_wide_unreadiness(
         observation.facts.observation
     )  # a second node may keep crashing
-    if not is_unsure and (nodes := find_hung_nodes(observation, limits)):
-        return first + _advice_to_replace(nodes[0], observation)
-    if current_outage := find_static_outage(observation, limits):
-        return _advice_without_command(current_outage, observation)
+    if not is_cause_unclear and (nodes := find_hung_nodes(observation, settings)):
+        return prefix + _advise_replacement(nodes[0], observation)
+    if current_outage := find_static_outage(observation, settings):
+        return _advise_investigation(current_outage, observation)
     if (
         record
         and record.lacks_snapshot
@@ -100,32 +113,35 @@ def next_step(observation: Observation, limits: GuardSettings) -> str:
     ):
         return WITHOUT_SNAPSHOT
     return (
-        _after_failure(f"{first}deploy a fix with your usual tool", watch)
-        if watch
-        else _advice_if_rollback_is_blocked(observation, limits)
-        or _advice_if_never_spare(observation, limits)
-        or _advice_if_absent(observation)
+        _append_late_failure(f"{prefix}deploy a fix with your usual tool", failed_watch)
+        if failed_watch
+        else _advise_if_rollback_is_blocked(observation, settings)
+        or _advise_if_never_safe_to_stop(observation, settings)
+        or _advise_on_missing_tasks(observation)
     )
 
 
-def _broken_and_not_reached(observation: Observation, limits: GuardSettings) -> list[str]:
+def _list_broken_services_awaiting_update(
+    observation: Observation, settings: GuardSettings
+) -> list[str]:
     """Return the broken services that a serial tool won't update, because it is waiting for a
     healthy node that the cluster can't spare."""
     record = observation.record
     reached = list_services_under_evaluation(observation)
     is_waiting = any(service.outdated for service in observation.tasks_in(reached))
     if not (record and record.started_externally and is_waiting) or find_static_outage(
-        observation, limits
+        observation, settings
     ):
         return []
-    hanging = {get_node_name(node, observation) for node in find_hung_nodes(observation, limits)}
+    hanging = {get_node_name(node, observation) for node in find_hung_nodes(observation, settings)}
     return sorted({*hanging, *crashing(observation)} - {*reached})
 
 
-def _advice_while_unlocked(observation: Observation, limits: GuardSettings) -> str:
-    """Return how the unlock ends, after the part of an outage that it does not cover."""
+def _advise_while_unlocked(observation: Observation, settings: GuardSettings) -> str:
+    """Advise how to end the operator's unlock. In an outage, first point out the unresponsive nodes
+    that are still locked."""
     advice = "when you are done, run `quorumshift resume`"
-    current_outage = find_static_outage(observation, limits)
+    current_outage = find_static_outage(observation, settings)
     locked = {
         get_node_name(node, observation)
         for node in observation.nodes
@@ -139,47 +155,48 @@ def _advice_while_unlocked(observation: Observation, limits: GuardSettings) -> s
     return advice
 
 
-def _advice_if_absent(observation: Observation) -> str:
-    """Return the advice for nodes that ECS does not keep running."""
+def _advise_on_missing_tasks(observation: Observation) -> str:
     if names := crashing(observation):
         return (
             "leave all tasks running and check the logs to see why tasks keep failing in "
             f"{and_list(names)}"
         )
     if names := lacking_tasks(observation):
-        lack = "is missing" if len(names) == 1 else "are missing"
+        verb = "is missing" if len(names) == 1 else "are missing"
         return (
             "leave all tasks running and check the ECS service events to see why "
-            f"{and_list(names)} {lack} a task"
+            f"{and_list(names)} {verb} a task"
         )
     return ""
 
 
-def _after_failure(advice: str, watch: Watch) -> str:
-    """Add the late failure to the advice that follows from it. The nodes may show it no longer."""
-    failure = watch.failure.replace("`", "'").rstrip(". ")  # ECS's words must name no command
+def _append_late_failure(advice: str, watch: Watch) -> str:
+    """Append the failure that followed the deployment, because the nodes may no longer show it."""
+    failure = watch.failure.replace("`", "'").rstrip(
+        ". "
+    )  # ECS's text must not look like a command
     return f"{advice}. Shortly after deployment {watch.deployment}, {failure}"
 
 
-def what_to_do(observation: Observation, limits: GuardSettings) -> str:
-    """Return the next step, or else how the hold ends; empty: nothing."""
+def what_to_do(observation: Observation, settings: GuardSettings) -> str:
+    """Return the next step, or otherwise the options for ending a hold, if there is one."""
     held = find_held_record(observation)
-    return next_step(observation, limits) or (held.explain_hold_options() if held else "")
+    return next_step(observation, settings) or (held.explain_hold_options() if held else "")
 
 
-def _advice_if_never_spare(observation: Observation, limits: GuardSettings) -> str:
-    """Return the advice for a declared cluster that keeps refusing to spare a node. A no of
-    ``spare`` may be about a slow recovery, or about a new node that only seems ready."""
+def _advise_if_never_safe_to_stop(observation: Observation, settings: GuardSettings) -> str:
+    """Advise on a declared cluster whose ``spare`` check keeps reporting that no outdated node is
+    safe to stop. The cause may be a slow recovery, or a new node that only seems ready."""
     record = observation.record
-    judged = observation.tasks_in(list_services_under_evaluation(observation))
-    outdated = {task for service in judged for task in service.outdated}
+    deploying_services = observation.tasks_in(list_services_under_evaluation(observation))
+    outdated = {task for service in deploying_services for task in service.outdated}
     nodes = observation.nodes_of(outdated)
     if not (record and nodes and all(node.why_needed for node in nodes)):
         return ""
     if len(observation.facts.health.healthy) < observation.facts.observation.desired:
-        return ""  # the no is about the node that is missing
-    if observation.at - record.began < limits.node_seconds or not any(
-        service.current for service in judged
+        return ""  # the missing node explains the refusal
+    if observation.at - record.began < settings.node_seconds or not any(
+        service.current for service in deploying_services
     ):
         return ""
     return (
@@ -188,26 +205,32 @@ def _advice_if_never_spare(observation: Observation, limits: GuardSettings) -> s
     )
 
 
-def _advice_if_rollback_is_blocked(observation: Observation, limits: GuardSettings) -> str:
-    """Return the advice for a rollback whose nodes the server refuses to spare. A cluster-wide
-    check never passes if the bad node is what fails it. The others must be ready, and the node's
-    data must be on a volume."""
+def _advise_if_rollback_is_blocked(observation: Observation, settings: GuardSettings) -> str:
+    """Suggest ``unlock`` if a rollback is stuck because the server reports its nodes as unsafe to
+    stop.
+
+    A cluster-wide check never passes if the bad node is what fails it. The other nodes must be
+    ready, and the node's data must be on a volume.
+    """
     record = find_open_or_held_record(observation)
-    if not record or observation.at - record.began < limits.node_seconds:
+    if not record or observation.at - record.began < settings.node_seconds:
         return ""
     is_held = not (record.is_open or record.only_waits)
     if not (record.rolls_back or (is_held and record.is_back_everywhere(observation.services))):
         return ""
-    marked = classify_tasks(observation)
-    due = {task for service in marked if service.may_retire for task in service.outdated}
+    services = classify_tasks(observation)
+    due = {task for service in services if service.may_retire for task in service.outdated}
     nodes = observation.nodes_of(due)
     if observation.unlock or not all(node.why_needed for node in nodes):
         return ""
     with_volume = {task.arn for task in observation.all_tasks if task.version.keeps_data}
     with_volume -= {node.task for node in nodes if node.loses_data}
     for node in nodes:
-        others = observation.healthy_tasks - {node.task}
-        if node.task in with_volume and len(others) >= observation.facts.observation.desired - 1:
+        healthy_peers = observation.healthy_tasks - {node.task}
+        if (
+            node.task in with_volume
+            and len(healthy_peers) >= observation.facts.observation.desired - 1
+        ):
             name = get_node_name(node, observation)
             return (
                 f"check why the server reports that {name} is not safe to stop. If that node is "
@@ -216,14 +239,15 @@ def _advice_if_rollback_is_blocked(observation: Observation, limits: GuardSettin
     return ""
 
 
-def find_urgent_advice(observation: Observation, limits: GuardSettings) -> str:
-    """Return what comes even before the end of a hold; empty: nothing does."""
+def find_urgent_advice(observation: Observation, settings: GuardSettings) -> str:
+    """Return the advice that takes priority over ending a hold, such as how to recover a lost
+    quorum or let a fix through during an outage."""
     cluster = observation.facts.observation
-    current_outage = find_static_outage(observation, limits)
-    if limits.managed and (lost := find_lost_quorum(cluster)):
-        return _advice_to_recover(lost, limits)
-    if limits.managed and is_down(observation, limits):
-        return _BLIND
+    current_outage = find_static_outage(observation, settings)
+    if settings.managed and (lost := find_lost_quorum(cluster)):
+        return _advise_recovery(lost, settings)
+    if settings.managed and is_down(observation, settings):
+        return _CHECK_CONNECTIVITY
     if name := find_next_node_to_unlock(observation):
         return (
             "no node has become ready since a node was last unlocked, so check the new task's "
@@ -231,16 +255,16 @@ def find_urgent_advice(observation: Observation, limits: GuardSettings) -> str:
         )
     if not (current_outage and current_outage.waiting):
         if find_held_record(observation):
-            return if_held(observation, limits)
-        return _advice_at_healthy_node(observation) if current_outage else ""
+            return if_held(observation, settings)
+        return _advise_if_waiting_at_healthy_node(observation) if current_outage else ""
     if outlasts_rollback(current_outage, observation):
-        return _advice_without_command(current_outage, observation)
+        return _advise_investigation(current_outage, observation)
     if (
-        (coming := list_starting_services(observation))
+        (starting_services := list_starting_services(observation))
         and known_broken(cluster, observation.services)
         and not current_outage.gone
     ):
-        task = f"the new task in {and_list(coming)}"
+        task = f"the new task in {and_list(starting_services)}"
         unlock = (
             f"To unlock the next node without waiting, use `unlock {current_outage.waiting[0]}`"
         )
@@ -252,7 +276,7 @@ def find_urgent_advice(observation: Observation, limits: GuardSettings) -> str:
         names = and_list(current_outage.mute)
         logs = f"Check the logs for {names}, and unlock only the node that is causing the outage"
         return f"leave all tasks running, because stopping a task deletes its data. {logs}"
-    rest = (
+    caution = (
         ". The other nodes may be fine, so wait for the replacement to start before unlocking "
         "another"
     )
@@ -265,18 +289,18 @@ def find_urgent_advice(observation: Observation, limits: GuardSettings) -> str:
         )
     return (
         f"{condition}, run `quorumshift unlock {' '.join(broken)}`. The "
-        f"command shows what could be lost and asks for confirmation{rest * is_one_of_several}"
+        f"command shows what could be lost and asks for confirmation{caution * is_one_of_several}"
     )
 
 
-def _advice_at_healthy_node(observation: Observation) -> str:
+def _advise_if_waiting_at_healthy_node(observation: Observation) -> str:
     """Return the advice for an outage in which a serial tool has only reached healthy nodes."""
-    facts = observation.facts
+    analysis = observation.facts
     names = nodes_in_the_way(observation)
     reached = observation.tasks_in(list_services_under_evaluation(observation))
     responding = {node.task for node in observation.responding}
     is_replacing = not all((service.tasks - service.unlocked) & responding for service in reached)
-    may_serve = len(facts.health.healthy) >= quorum(facts.observation.desired)
+    may_serve = len(analysis.health.healthy) >= quorum(analysis.observation.desired)
     if not names or is_replacing or may_serve or len(reached) == len(observation.tasks):
         return ""
     return (
@@ -285,30 +309,30 @@ def _advice_at_healthy_node(observation: Observation) -> str:
     )
 
 
-def if_held(observation: Observation, limits: GuardSettings) -> str:
-    """Return what replaces the end of a hold as advice: to go back does not help old nodes, nor
-    a service whose way back ECS has given up."""
+def if_held(observation: Observation, settings: GuardSettings) -> str:
+    """Return the advice for a hold that the usual options wouldn't resolve. For example, a rollback
+    doesn't help broken old nodes, or a service whose rollback ECS has given up on."""
     if names := find_services_stopped_by_circuit_breaker(observation):
         why = f"ECS will not start tasks for {and_list(names)} until the next deployment"
         return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool, because {why}"
-    current_outage = find_static_outage(observation, limits)
+    current_outage = find_static_outage(observation, settings)
     if not current_outage and (
         nodes := [
             node
-            for node in find_hung_nodes(observation, limits)
+            for node in find_hung_nodes(observation, settings)
             if node.task in find_tasks_restored_by_rollback(observation)
         ]
     ):
-        return _advice_to_replace(nodes[0], observation)
+        return _advise_replacement(nodes[0], observation)
     if current_outage and current_outage.of_old_nodes:
-        return _advice_without_command(current_outage, observation)
+        return _advise_investigation(current_outage, observation)
     if names := find_services_failing_after_rollback(observation):
         why = f"{and_list(names)} didn't recover on the old version either"
         return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool, because {why}"
-    return _advice_if_rollback_is_blocked(observation, limits)
+    return _advise_if_rollback_is_blocked(observation, settings)
 
 
-def _advice_to_replace(node: Node, observation: Observation) -> str:
+def _advise_replacement(node: Node, observation: Observation) -> str:
     name = get_node_name(node, observation)
     if is_recent_replacement(node, observation):
         return (
@@ -323,13 +347,14 @@ def _advice_to_replace(node: Node, observation: Observation) -> str:
 
 
 def with_advice(gap: ProtectionGap, advice: str) -> ProtectionGap:
-    """Return a gap with the advice that fits the guard: ``recover`` may refuse."""
+    """Replace a lost-quorum gap's generic fix with the guard's advice, because ``recover`` may
+    refuse to run. Other gaps are unchanged."""
     if gap.code != QUORUM_LOST:
         return gap
     return replace(gap, fix=advice or READ_LOGS)
 
 
-def _advice_to_recover(lost: LostQuorum, limits: GuardSettings) -> str:
+def _advise_recovery(lost: LostQuorum, settings: GuardSettings) -> str:
     """Return the advice for a managed cluster that has lost its quorum."""
     if lost.may_come_back:
         unreachable = [node.address for node in lost.unreachable]
@@ -337,7 +362,7 @@ def _advice_to_recover(lost: LostQuorum, limits: GuardSettings) -> str:
             f"find out why {and_list(unreachable)} did not respond. Leave all tasks running, "
             f"because stopping a task deletes its data. If you cannot fix the cause, follow {PAGE}"
         )
-    if limits.recovers:
+    if settings.recovers:
         return (
             "leave all tasks running and run `quorumshift recover`, which asks before making "
             "changes"
@@ -345,7 +370,7 @@ def _advice_to_recover(lost: LostQuorum, limits: GuardSettings) -> str:
     return f"leave all tasks running and follow {PAGE} to recover manually"
 
 
-def _advice_without_command(current_outage: Outage, observation: Observation) -> str:
+def _advise_investigation(current_outage: Outage, observation: Observation) -> str:
     """Return the advice for an outage that none of our commands ends."""
     if current_outage.gone:
         names = and_list(current_outage.gone)
@@ -357,5 +382,7 @@ def _advice_without_command(current_outage: Outage, observation: Observation) ->
     if may_end_soon(observation):
         return logs
     all_answer = all(node.report for node in observation.nodes if node.task)
-    first = logs if current_outage.leaderless or all_answer else f"{_BLIND}, then {logs}"
-    return f"{first}. If the nodes are broken, deploy a fix with your usual tool"
+    first_step = (
+        logs if current_outage.leaderless or all_answer else f"{_CHECK_CONNECTIVITY}, then {logs}"
+    )
+    return f"{first_step}. If the nodes are broken, deploy a fix with your usual tool"

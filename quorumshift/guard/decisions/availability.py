@@ -17,29 +17,31 @@ from quorumshift.guard.decisions.outage import (
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.services import select
 
-_STARTS_SECONDS = 240.0
-"""If a new task has not answered by then, the operator should look whether it ever will."""
+_MAX_STARTUP_SECONDS = 240.0
+"""How long a new task may take to respond before the operator should investigate."""
 
 
-def find_static_outage(observation: Observation, limits: GuardSettings) -> Outage | None:
-    """Return the outage of a static cluster."""
-    if limits.managed or observation.missing:
+def find_static_outage(observation: Observation, settings: GuardSettings) -> Outage | None:
+    """Return the current outage, if any. Always ``None`` if membership is managed or a service no
+    longer exists."""
+    if settings.managed or observation.missing:
         return None
     return outage(observation.facts.observation, classify_tasks(observation))
 
 
-def is_down(observation: Observation, limits: GuardSettings) -> bool:
-    """Whether so many nodes fail that the rules release none."""
+def is_down(observation: Observation, settings: GuardSettings) -> bool:
+    """Whether so many nodes are failing that the normal rules can't release any."""
     cluster = observation.facts.observation
-    if not limits.managed:
-        return bool(find_static_outage(observation, limits))
+    if not settings.managed:
+        return bool(find_static_outage(observation, settings))
     none_answers = cluster.nodes and not observation.responding
     return bool(find_lost_quorum(cluster) or none_answers) and not cluster.unsupported
 
 
-def why_no_quorum(observation: Observation, limits: GuardSettings) -> str:
-    """Say which nodes cost the quorum; empty: it is not known to be lost."""
-    if current_outage := find_static_outage(observation, limits):
+def why_no_quorum(observation: Observation, settings: GuardSettings) -> str:
+    """Describe the nodes that caused a loss of quorum, or return an empty string if no loss is
+    confirmed."""
+    if current_outage := find_static_outage(observation, settings):
         return f"Quorum lost: {current_outage.text()}" if current_outage.leaderless else ""
     cluster = observation.facts.observation
     if not (says_leaderless(cluster) and (lost := find_lost_quorum(cluster))):
@@ -48,13 +50,19 @@ def why_no_quorum(observation: Observation, limits: GuardSettings) -> str:
     return f"Quorum lost: {and_list(unreachable)} did not respond."
 
 
-def takes_a_fix(observation: Observation, limits: GuardSettings) -> bool:
-    """Whether a deployment may begin although the cluster is not healthy. Nodes that only we do
-    not reach must be locked, or ECS would stop them all at once."""
+def takes_a_fix(observation: Observation, settings: GuardSettings) -> bool:
+    """Whether a deployment may start in an unhealthy cluster, because of an unlock or a static
+    outage.
+
+    If the nodes may merely be unreachable from the guard, they must be locked, or ECS would stop
+    them all at once.
+    """
     cluster = observation.facts.observation
-    current_outage = find_static_outage(observation, limits)
-    locked = all(has_our_lock(node, cluster.at) for node in cluster.nodes if node.task)
-    return bool(observation.unlock or (current_outage and (current_outage.leaderless or locked)))
+    current_outage = find_static_outage(observation, settings)
+    all_locked = all(has_our_lock(node, cluster.at) for node in cluster.nodes if node.task)
+    return bool(
+        observation.unlock or (current_outage and (current_outage.leaderless or all_locked))
+    )
 
 
 def may_end_soon(observation: Observation) -> bool:
@@ -68,19 +76,20 @@ def may_end_soon(observation: Observation) -> bool:
     ):
         return False
     since = max(record.began, unlock.until if unlock else 0)
-    return observation.at - since < _STARTS_SECONDS
+    return observation.at - since < _MAX_STARTUP_SECONDS
 
 
 def is_start_overdue(observation: Observation) -> bool:
-    """Whether new tasks have never answered, and all of them have had the time to."""
+    """Whether new tasks have never responded, although even the newest has had time to start."""
     starting = list_starting_services(observation)
     services = select(observation.services, starting)
     created = (task.created for service in services for task in service.current)
-    return observation.at - max(created, default=observation.at) >= _STARTS_SECONDS
+    return observation.at - max(created, default=observation.at) >= _MAX_STARTUP_SECONDS
 
 
 def list_starting_services(observation: Observation) -> list[str]:
-    """Return the services whose new task has never answered."""
+    """Return the services whose new task has never responded. It would have been locked if it
+    had."""
     cluster = observation.facts.observation
     unreachable = {
         node.task for node in cluster.nodes if not (node.report or has_our_lock(node, cluster.at))

@@ -23,7 +23,7 @@ POSTPONED = "It has waited for a deployment, and is saved within an hour of that
 """Stored and compared, also by older releases. :func:`why_overdue` words it for the user."""
 NO_LEADER = "The cluster has no known leader"
 DUE_SECONDS = DAY_SECONDS - 1800
-"""The schedule fires hourly, and not to the second."""
+"""Slightly less than a day, because the hourly schedule doesn't fire at an exact time."""
 _ATTEMPT_SECONDS = 1200
 """The first alert waits for the next hourly attempt, and this long for it to finish."""
 
@@ -33,23 +33,23 @@ def is_due(last: Backup, now: float) -> bool:
     return not last.series or now - last.at >= DUE_SECONDS
 
 
-def has_ended(last: Backup, facts: ClusterAnalysis, guarded: Identity) -> bool:
-    """Whether the cluster that answers lacks the history of the one that was saved last. All its
-    members may have been replaced since."""
-    members = tuple(str(node.raft_id) for node in facts.observation.voters)
+def has_ended(last: Backup, analysis: ClusterAnalysis, guarded: Identity) -> bool:
+    """Whether the responding cluster isn't the guarded one, or lacks the last snapshot's history.
+    The snapshot's member IDs are ignored, because every member may have been replaced since."""
+    members = tuple(str(node.raft_id) for node in analysis.observation.voters)
     saved = replace(last.of, members=members)
-    return bool(why_another(facts, guarded) or why_another(facts, saved))
+    return bool(why_another(analysis, guarded) or why_another(analysis, saved))
 
 
-def next_backup(last: Backup, facts: ClusterAnalysis, guarded: Identity) -> Backup:
+def next_backup(last: Backup, analysis: ClusterAnalysis, guarded: Identity) -> Backup:
     """Return the snapshot to save now, or else the last one with an ``error``."""
-    if why := why_another(facts, guarded):
+    if why := why_another(analysis, guarded):
         return replace(last, series="", error=why)
-    if (identity := identity_by_leader(facts)) is None:
+    if (identity := identity_by_leader(analysis)) is None:
         return replace(last, error=NO_LEADER)
-    now = facts.observation.at
-    goes_on = last.series and not has_ended(last, facts, guarded)
-    return Backup(last.series if goes_on else stamp(now), now, identity)
+    now = analysis.observation.at
+    continues_series = last.series and not has_ended(last, analysis, guarded)
+    return Backup(last.series if continues_series else stamp(now), now, identity)
 
 
 def file_name(backup: Backup) -> str:
@@ -87,8 +87,8 @@ def why_overdue(last: Backup) -> str:
 
 
 def why_missing(last: Backup, now: float) -> str:
-    """Say why the daily snapshot has failed; empty: it has not. A function that dies, or never
-    runs, stores no error."""
+    """Return why the daily snapshot failed, or an empty string. Its age is checked too, because a
+    Lambda function that crashes or never runs stores no error."""
     if now - last.at >= DAY_SECONDS + 3600:
         return why_overdue(last)
     return "" if last.error == POSTPONED else last.error

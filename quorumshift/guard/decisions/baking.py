@@ -42,58 +42,61 @@ from quorumshift.guard.model.services import RanTask
 
 _TRANSFER_SECONDS = 30.0
 """How long the bake tries to make its node the leader. Some servers cannot choose the next one."""
-_TOGETHER_SECONDS = 5.0
+_BATCH_SECONDS = 5.0
 """ECS creates the tasks of one batch within this time."""
-_STARTS_SECONDS = 240.0
-"""A task may need so long from its creation to its vote."""
-_SHORT_SECONDS = 10.0
-"""A few lost replies in a row last no longer."""
-_AGAIN = "again "
+_MAX_STARTUP_SECONDS = 240.0
+"""How long a task may take from its creation until it votes."""
+_MAX_NETWORK_GLITCH_SECONDS = 10.0
+"""The longest unhealthy period that a few lost replies can explain."""
+_SAME_VERSION_KEY = "again "
+"""Marks the key of a task that runs the good version again, instead of a new version."""
 
 
 def advance(
-    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, poll: PollState, record: DeploymentRecord, settings: GuardSettings
 ) -> tuple[PollHistory, Gate | None]:
-    """Advance the bake. Returns the new memory, and a gate while the other nodes must wait."""
-    if not _is_required(observation, poll, record, limits):
+    """Advance the bake. Return the updated history, and a gate if the other nodes must wait."""
+    if not _is_required(observation, poll, record, settings):
         return poll.memory, None
-    nodes = nodes_to_bake(observation, poll, record, limits)
-    memory, gate = baked(observation, record, poll.memory, nodes, limits.bake_seconds)
-    if gate and memory.baking_task in memory.voters:
-        memory = replace(memory, progress_at=poll.at)  # a bake counts toward no node's timeout
-    if gate is None and memory.left:
-        gate = after_failure(observation, record, memory, limits.bake_seconds)
-    return memory, gate
+    nodes = nodes_to_bake(observation, poll, record, settings)
+    history, gate = baked(observation, record, poll.memory, nodes, settings.bake_seconds)
+    if gate and history.baking_task in history.voters:
+        history = replace(history, progress_at=poll.at)  # a bake counts toward no node's timeout
+    if gate is None and history.left:
+        gate = after_failure(observation, record, history, settings.bake_seconds)
+    return history, gate
 
 
 def nodes_to_bake(
-    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, poll: PollState, record: DeploymentRecord, settings: GuardSettings
 ) -> list[Node]:
     """Return the nodes that this execution has started and that must still bake."""
-    if not _is_required(observation, poll, record, limits):
+    if not _is_required(observation, poll, record, settings):
         return []
     started = started_nodes(observation, record, poll.memory)
     return unproven(observation, record, poll.memory, started)
 
 
 def _is_required(
-    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, poll: PollState, record: DeploymentRecord, settings: GuardSettings
 ) -> bool:
-    """Whether there is a bake. A rollback needs none once it has no healthy node left to stop."""
-    if not limits.bake_seconds or Rule.BAKING in record.skips:
+    """Whether a bake is needed. A rollback needs none if all remaining outdated tasks are likely to
+    fail."""
+    if not settings.bake_seconds or Rule.BAKING in record.skips:
         return False
     return not (
-        record.rolls_back and observation.outdated <= _likely_to_fail(observation, poll, record)
+        record.rolls_back
+        and observation.outdated <= _find_tasks_likely_to_fail(observation, poll, record)
     )
 
 
 def exempt(observation: Observation, poll: PollState, record: DeploymentRecord) -> frozenset[str]:
     """Return the outdated tasks that needn't wait for a bake, because they're broken or will be."""
     already_broken = broken(observation, poll.memory) & observation.outdated
-    return frozenset(already_broken | _likely_to_fail(observation, poll, record))
+    return frozenset(already_broken | _find_tasks_likely_to_fail(observation, poll, record))
 
 
-def _likely_to_fail(
+def _find_tasks_likely_to_fail(
     observation: Observation, poll: PollState, record: DeploymentRecord
 ) -> set[str]:
     """Return the outdated tasks that are safer to replace now than to keep.
@@ -109,19 +112,26 @@ def _likely_to_fail(
 
 
 def unproven(
-    observation: Observation, record: DeploymentRecord, memory: PollHistory, new: Sequence[Node]
+    observation: Observation, record: DeploymentRecord, history: PollHistory, nodes: Sequence[Node]
 ) -> list[Node]:
-    """Return those ``new`` nodes that must still bake."""
-    claims = _claims(observation, record)
-    proven = {*record.baked, *memory.baked}
-    if memory.bake and memory.bake.done and memory.bake.task in claims:
-        proven.add(claims[memory.bake.task])
-    return [node for node in new if node.task in claims and claims[node.task] not in proven]
+    """Return the nodes that no completed bake covers."""
+    bake_keys = _build_bake_keys(observation, record)
+    baked_keys = {*record.baked, *history.baked}
+    if history.bake and history.bake.done and history.bake.task in bake_keys:
+        baked_keys.add(bake_keys[history.bake.task])
+    return [
+        node for node in nodes if node.task in bake_keys and bake_keys[node.task] not in baked_keys
+    ]
 
 
-def _claims(observation: Observation, record: DeploymentRecord) -> dict[str, str]:
-    """Task → what its bake would prove. One of an earlier part says nothing about this one."""
-    claims = {}
+def _build_bake_keys(observation: Observation, record: DeploymentRecord) -> dict[str, str]:
+    """Map each current task to a key for its images and edit. One bake covers all tasks with the
+    same key.
+
+    ECS deployments inherited from an earlier part of the change are omitted, because they prove
+    nothing about this part.
+    """
+    bake_keys = {}
     for service in (
         service for service in observation.services if service.primary.id not in record.inherited
     ):
@@ -129,138 +139,175 @@ def _claims(observation: Observation, record: DeploymentRecord) -> dict[str, str
         edit = service.edit_hash(good, service.version)
         for task in service.current:
             is_new = good.differs(task.version) or good.setup_differs(service.version)
-            claims[task.arn] = ("" if is_new else _AGAIN) + task.version.key_of_images + edit
-    return claims
+            bake_keys[task.arn] = (
+                ("" if is_new else _SAME_VERSION_KEY) + task.version.key_of_images + edit
+            )
+    return bake_keys
 
 
 def after_failure(
-    observation: Observation, record: DeploymentRecord, memory: PollHistory, seconds: int
+    observation: Observation, record: DeploymentRecord, history: PollHistory, seconds: int
 ) -> Gate | None:
-    """Return the gate while a task has not baked that follows a failed task, or that a failed
-    change has left in another service. A node that keeps crashing looks healthy in between."""
+    """Return a gate until a suspect task has baked, because a crashing node looks healthy between
+    crashes.
+
+    A task is suspect if it started after a failed task, or if a failed change left it in a service
+    that this deployment doesn't update.
+    """
 
     def has_baked(task: RanTask) -> bool:
-        voted = min(memory.voted.get(task.arn, observation.at), task.created + _STARTS_SECONDS)
+        voted = min(
+            history.voted.get(task.arn, observation.at), task.created + _MAX_STARTUP_SECONDS
+        )
         return observation.at - voted >= seconds
 
     healthy = {node.task: node for node in observation.facts.health.healthy}
     for service in observation.services:
-        failed = max((task.created for task in service.current if task.failure), default=math.inf)
-        left = () if service.name in record.targets else record.suspect_tasks(service)
+        last_failed_start = max(
+            (task.created for task in service.current if task.failure), default=math.inf
+        )
+        leftovers = () if service.name in record.targets else record.suspect_tasks(service)
         serving = (task for task in service.current if task.arn in healthy)
-        later = [task for task in serving if task.created > failed or task.arn in left]
-        if later and not any(map(has_baked, later)):
+        suspects = [
+            task for task in serving if task.created > last_failed_start or task.arn in leftovers
+        ]
+        if suspects and not any(map(has_baked, suspects)):
             why = f"started after a failure, so it must stay healthy for {seconds} s."
-            return Gate(Rule.BAKING, f"{healthy[later[0].arn].address} {why}")
+            return Gate(Rule.BAKING, f"{healthy[suspects[0].arn].address} {why}")
     return None
 
 
 def remember_hangs(
-    memory: PollHistory, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+    history: PollHistory,
+    observation: Observation,
+    record: DeploymentRecord,
+    settings: GuardSettings,
 ) -> PollHistory:
-    """Add the suspect tasks that hang. Once replaced, they look like any that ECS has stopped."""
+    """Record the locked suspect tasks that don't respond while other nodes do. Once replaced, they
+    look like any other task that ECS has stopped."""
     nodes = observation.nodes
-    members = (node for node in nodes if not limits.is_removed(node))
+    members = (node for node in nodes if not settings.is_removed(node))
     answering = {node.task for node in observation.responding}
     locked = {node.task for node in members if answering and has_our_lock(node, observation.at)}
-    known = {
-        *memory.hung,
-        *(task.arn for _, task in _suspects(observation, record) if task.arn in locked),
+    candidates = {
+        *history.hung,
+        *(
+            task.arn
+            for _, task in _list_outdated_suspects(observation, record)
+            if task.arn in locked
+        ),
     }
-    return replace(memory, hung=tuple(sorted(known - answering)))
+    return replace(history, hung=tuple(sorted(candidates - answering)))
 
 
 def failing(
-    observation: Observation, record: DeploymentRecord, memory: PollHistory, *, condemned: bool
+    observation: Observation, record: DeploymentRecord, history: PollHistory, *, condemned: bool
 ) -> set[str]:
-    """Return the outdated tasks that are likely to fail, because one of their version has. A task
-    that is older than every failed one has outlived that fault. ``condemned``: if none has failed,
-    other evidence speaks against them all."""
-    suspects = _suspects(observation, record)
-    since = dict[str, float]()
+    """Return the outdated tasks that are likely to fail, because another task of their version has.
+
+    A task that's older than every failed task has outlived the fault, and is omitted. With
+    ``condemned``, there's other evidence against the tasks, so versions without a failure are
+    included too.
+    """
+    suspects = _list_outdated_suspects(observation, record)
+    cutoffs = dict[str, float]()
     for version, task in suspects:
-        if task.failure or task.arn in memory.hung:
-            since[version] = min(task.created - _TOGETHER_SECONDS, since.get(version, math.inf))
-    otherwise = 0.0 if condemned else math.inf
+        if task.failure or task.arn in history.hung:
+            cutoffs[version] = min(task.created - _BATCH_SECONDS, cutoffs.get(version, math.inf))
+    default_cutoff = 0.0 if condemned else math.inf
     return {
         task.arn
         for version, task in suspects
-        if task.wanted and task.created >= since.get(version, otherwise)
+        if task.wanted and task.created >= cutoffs.get(version, default_cutoff)
     }
 
 
-def _suspects(observation: Observation, record: DeploymentRecord) -> list[tuple[str, RanTask]]:
-    """Return each suspect task that is not current, after a key of its version."""
+def _list_outdated_suspects(
+    observation: Observation, record: DeploymentRecord
+) -> list[tuple[str, RanTask]]:
+    """Return a (version key, task) pair for each outdated task that the record regards as
+    suspect."""
     suspects = []
     for service in observation.services:
         arns = record.suspect_tasks(service) - {task.arn for task in service.current}
         for task in (task for task in service.tasks if task.arn in arns):
             is_new = record.good(service.name).differs(task.version)
-            suspects.append((task.version.key_of_images if is_new else _AGAIN, task))
+            suspects.append((task.version.key_of_images if is_new else _SAME_VERSION_KEY, task))
     return suspects
 
 
-def broken(observation: Observation, memory: PollHistory) -> set[str]:
-    """Return the tasks that take no part in the cluster. One that has done so during this
-    deployment gets a minute to come back."""
+def broken(observation: Observation, history: PollHistory) -> set[str]:
+    """Return the tasks that have dropped out of the cluster. A task that was a healthy voter during
+    this deployment gets a minute to come back."""
     cluster = observation.facts.observation
-    lasts = observation.at - memory.steady_since >= LAG_SECONDS
+    grace_has_passed = observation.at - history.steady_since >= LAG_SECONDS
     return {
         node.task
         for node in cluster.nodes
         if node.task and node not in observation.facts.health.healthy
         if cluster.declared or not node.knows_leader
-        if lasts or node.task not in memory.voted
+        if grace_has_passed or node.task not in history.voted
     }
 
 
 def baked(
     observation: Observation,
     record: DeploymentRecord,
-    memory: PollHistory,
+    history: PollHistory,
     new: Sequence[Node],
     seconds: int,
 ) -> tuple[PollHistory, Gate | None]:
-    """Return the memory after this observation, and the gate while a node bakes. ``new``: from
-    :func:`unproven`. If AWS stops the node that bakes, the next new voter begins anew."""
-    bake = memory.bake
-    facts = observation.facts
-    healthy = [node for node in new if node in facts.health.healthy]
+    """Start, continue or finish the bake of a node in ``new``, the nodes that must still bake.
+
+    Returns the updated history, and a gate while a node is baking. If AWS stops that node, the next
+    new voter starts from the beginning.
+    """
+    bake = history.bake
+    analysis = observation.facts
+    healthy = [node for node in new if node in analysis.health.healthy]
     baking_node = next((node for node in new if bake and node.task == bake.task), None)
     if not (node := baking_node or next(iter(healthy), None)):
-        return memory, None
+        return history, None
     if bake and baking_node:
-        memory, bake = _after_setback(observation, memory, bake, node)
+        history, bake = _restart_bake_after_setback(observation, history, bake, node)
     else:
         bake = Bake(str(node.task), observation.at)
-    term = facts.health.term if node is facts.health.leader else bake.term
+    term = analysis.health.term if node is analysis.health.leader else bake.term
     done = node in healthy and observation.at - bake.since >= seconds
-    memory = replace(memory, bake=replace(bake, term=term, done=done))
+    history = replace(history, bake=replace(bake, term=term, done=done))
     if done:
-        memory = replace(memory, baked=(*memory.baked, _claims(observation, record)[bake.task]))
-        return baked(
-            observation, record, memory, unproven(observation, record, memory, new), seconds
+        history = replace(
+            history, baked=(*history.baked, _build_bake_keys(observation, record)[bake.task])
         )
-    transfers = (
-        may_lead_first(facts) and term is None and observation.at - bake.since < _TRANSFER_SECONDS
+        return baked(
+            observation, record, history, unproven(observation, record, history, new), seconds
+        )
+    should_transfer = (
+        may_lead_first(analysis)
+        and term is None
+        and observation.at - bake.since < _TRANSFER_SECONDS
     )
     why = f"{node.address} is baking and must stay healthy for {seconds} s."
-    return memory, Gate(Rule.BAKING, why, node.address if transfers else "")
+    return history, Gate(Rule.BAKING, why, node.address if should_transfer else "")
 
 
-def _after_setback(
-    observation: Observation, memory: PollHistory, bake: Bake, node: Node
+def _restart_bake_after_setback(
+    observation: Observation, history: PollHistory, bake: Bake, node: Node
 ) -> tuple[PollHistory, Bake]:
-    """Return the memory and the bake after a setback, if there was one. The bake begins again if
-    its node has lost the leadership, or was unhealthy. While old voters miss replies too, a short
-    trouble may be our network's, and counts against nobody."""
+    """Restart the bake if its node is healthy now, but has lost leadership or been unhealthy.
+
+    A brief unhealthy period doesn't add to the setback count if old voters have missed replies too,
+    because the guard's network may be at fault.
+    """
     health = observation.facts.health
-    troubles = dict(memory.unhealthy_periods)
-    deposed = bake.term is not None and (health.leader, health.term) != (node, bake.term)
-    trouble = troubles.pop(bake.task, UnhealthyPeriod())
-    if node not in health.healthy or not (deposed or trouble.observations):
-        return memory, bake
-    is_shared = memory.old_missed_at is not None and trouble.seconds < _SHORT_SECONDS
-    setbacks = bake.setbacks if is_shared and not deposed else bake.setbacks + 1
+    periods = dict(history.unhealthy_periods)
+    lost_leadership = bake.term is not None and (health.leader, health.term) != (node, bake.term)
+    period = periods.pop(bake.task, UnhealthyPeriod())
+    if node not in health.healthy or not (lost_leadership or period.observations):
+        return history, bake
+    may_be_network = (
+        history.old_missed_at is not None and period.seconds < _MAX_NETWORK_GLITCH_SECONDS
+    )
+    setbacks = bake.setbacks if may_be_network and not lost_leadership else bake.setbacks + 1
     new_bake = Bake(bake.task, observation.at, setbacks=setbacks)
-    return replace(memory, unhealthy_periods=troubles), new_bake
+    return replace(history, unhealthy_periods=periods), new_bake

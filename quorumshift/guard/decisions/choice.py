@@ -1,7 +1,8 @@
-"""Chooses the next move with what the execution remembers.
+"""Chooses the next move, taking the execution's history into account.
 
-``nodes`` knows one observation, and proposes a move. Each later stage may put another in its place:
-a wait until the observation is confirmed, a comparison of the copies, or a declared request.
+``nodes`` proposes a move from a single observation. Each later stage may replace it with a wait for
+confirmation, a comparison of the members' data, or a declared server's ``drain`` or ``done``
+request.
 """
 
 from __future__ import annotations
@@ -24,13 +25,13 @@ from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord
 from quorumshift.guard.model.services import ServiceTasks
 
-_JOINS_SECONDS = 120.0
-"""A task that has run for a while answers sooner after its admission."""
+_MAX_JOIN_SECONDS = 120.0
+"""How long an already running task may take to respond after it's admitted."""
 
 
 @dataclass(frozen=True, slots=True)
 class Chooser:
-    """``skips``: the rules that hold no node."""
+    """Chooses the move for one observation. ``skips`` lists the rules to ignore."""
 
     observation: Observation
     poll: PollState
@@ -43,8 +44,8 @@ class Chooser:
         return self.observation.at
 
     def marked_tasks(self, record: DeploymentRecord) -> tuple[ServiceTasks, ...]:
-        """Return each service's tasks, with what the deployment knows of them. A version with a
-        fault counts as bad before its rollback has begun."""
+        """Return each service's tasks, annotated with which are unproven, unlocked or replaceable.
+        A version with a fault counts as bad even before its rollback begins."""
         services = self.observation.services
         if self.poll.memory.fault and not record.rolls_back:
             record = rolling_back(record, services)
@@ -55,8 +56,8 @@ class Chooser:
     def _with_rescued_unlocked(
         self, service_tasks: Sequence[ServiceTasks]
     ) -> tuple[ServiceTasks, ...]:
-        """Mark the tasks that a rescue has just released as unlocked. A broken node may still
-        answer as a voter. Locked again at once, it would never stop."""
+        """Mark the tasks that were just released during an outage as unlocked. A broken node may
+        still respond as a voter, and would never stop if the guard locked it again at once."""
         recent = (step for step in self.poll.steps if self.now - step.at < LAG_SECONDS)
         addresses = {step.address for step in recent if step.rescues}
         nodes = self.observation.nodes if self.poll.memory.down_since else ()
@@ -75,17 +76,21 @@ class Chooser:
     def _with_failed_services_first(
         self, record: DeploymentRecord, service_tasks: tuple[ServiceTasks, ...]
     ) -> tuple[ServiceTasks, ...]:
-        """Mark the services that must wait for those in which the version has failed. A version
-        gets no healthy node of another service until it serves where it has failed. From then on
-        its bake holds the others."""
+        """Make a retried version start in the services where it failed before.
+
+        Other services can't replace a healthy node until the version is healthy in one of those.
+        After that, the bake holds them back.
+        """
         healthy = self.observation.healthy_tasks
         failed_services = [service for service in service_tasks if service.name in record.failed_in]
         deployed_again = record.own_targets.keys() & self.poll.memory.targets.keys()
-        shown = (service for service in failed_services if service.name in deployed_again)
+        retried_services = (
+            service for service in failed_services if service.name in deployed_again
+        )
         if (
             not failed_services
             or record.rolls_back
-            or any(service.current & healthy for service in shown)
+            or any(service.current & healthy for service in retried_services)
         ):
             return service_tasks
         return tuple(
@@ -137,11 +142,11 @@ class Chooser:
         return self._with_requests(move, service_tasks)
 
     def _wait_if_unconfirmed(self, move: Move) -> Move:
-        """Return the move, or a wait if it may rest on a stale answer of ECS or lost replies."""
+        """Replace the move with a wait if it may be based on stale ECS data or on lost replies."""
         if not move.shared and self._is_second_release(move):
             why = "Waiting for ECS to confirm that the previous node is unlocked."
             return Move(why, due=move.due, rule=Rule.ONE_AT_A_TIME)
-        if move.step and self._rests_on_lost_replies(move.step):
+        if move.step and self._drops_recently_responsive_member(move.step):
             return Move(
                 f"{move.step.address} just stopped responding. Waiting for another poll to "
                 "confirm.",
@@ -150,8 +155,8 @@ class Chooser:
         return move
 
     def _is_second_release(self, move: Move) -> bool:
-        """Whether a voter would be released while the one before still votes. A stale answer of
-        ECS may hide that release, or change the order of the nodes."""
+        """Whether the move releases a voter while the previously released one is still healthy.
+        Stale ECS data may hide the first release, or change the order of the nodes."""
         requests = drains.REQUESTS if self.limits.requests else ()
         steps = (step for step in reversed(self.poll.steps) if step.kind not in requests)
         step = move.step
@@ -162,11 +167,14 @@ class Chooser:
         both = {step.address, last.address}
         return len(both & voters) == 2 and self.now - last.at < LAG_SECONDS
 
-    def _rests_on_lost_replies(self, step: Step) -> bool:
-        """Whether it gives up a member that answered a moment ago, so that only we may miss it."""
+    def _drops_recently_responsive_member(self, step: Step) -> bool:
+        """Whether the step removes or releases a member that responded a moment ago. The guard may
+        just have missed its replies."""
         node = self.observation.facts.observation.node(step.address)
-        gives_up = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and not self.observation.unlock
-        if not (gives_up and node) or self.limits.is_removed(node):
+        drops_member = (
+            step.kind in (StepKind.REMOVE, StepKind.RELEASE) and not self.observation.unlock
+        )
+        if not (drops_member and node) or self.limits.is_removed(node):
             return False
         since = (self.poll.memory.silent_since or {}).get(str(node.task))
         return since is not None and self.now - since < LASTING_SECONDS
@@ -183,7 +191,8 @@ class Chooser:
         return move if self._is_skipped(checked) else checked
 
     def _is_skipped(self, move: Move) -> bool:
-        """Whether the operator lets it pass the result of a comparison. It is still made."""
+        """Whether the operator has skipped the rule that blocks this move. The data comparison
+        itself still runs."""
         return move.rule in self.skips and not move.compare
 
     def _with_requests(self, move: Move, service_tasks: Sequence[ServiceTasks]) -> Move:
@@ -197,11 +206,13 @@ class Chooser:
         return move
 
     def _stop_hung_task(self, move: Move) -> Step | None:
-        """Return the step that stops an admitted task which does not join. A rollback may make a
-        task current again that was removed because it hangs. ECS then starts no other, and this one
-        never joins."""
+        """Return the step that stops an admitted task that has failed to join.
+
+        A rollback can make a task current again after it was removed for hanging. The task never
+        joins, and ECS starts no replacement until it stops.
+        """
         last = self.poll.steps[-1] if self.poll.steps else None
-        if not (last and last.kind is StepKind.ADMIT and self.now - last.at >= _JOINS_SECONDS):
+        if not (last and last.kind is StepKind.ADMIT and self.now - last.at >= _MAX_JOIN_SECONDS):
             return None
         node = self.observation.facts.observation.node(last.address)
         if not node or node.report or node.role is RaftRole.VOTER:

@@ -21,10 +21,10 @@ from quorumshift.guard.model.poll_state import PollHistory, PollState
 from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import find_unfinished_deployments, primary_by_service
 
-_SHOWS_SECONDS = 5.0
+_ECS_VISIBILITY_SECONDS = 5.0
 """How long ECS usually needs to show a change."""
 _SUCCEEDED = DeploymentAssessment(DeploymentDecision.SUCCEEDED)
-_LAST_PHASES = {
+_FINAL_PHASES = {
     RecordStatus.SUCCEEDED: Phase.DEPLOYED,
     RecordStatus.ROLLING_BACK: Phase.ROLLING_BACK,
     RecordStatus.ROLLED_BACK: Phase.ROLLED_BACK,
@@ -34,7 +34,10 @@ _LAST_PHASES = {
 
 
 def has_stragglers(
-    observation: Observation, memory: PollHistory, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation,
+    history: PollHistory,
+    record: DeploymentRecord,
+    settings: GuardSettings,
 ) -> bool:
     """Whether services that the rollback has missed must be sent back now.
 
@@ -43,27 +46,29 @@ def has_stragglers(
     """
     is_allowed = (
         not record.started_externally
-        or limits.roll_back_others
+        or settings.roll_back_others
         or record.ended_by is EndedBy.REQUEST
     )
     if record.status is not RecordStatus.ROLLING_BACK or not is_allowed or observation.unlock:
         return False
-    ahead = record.not_back(observation.services)
-    if not (stragglers := [service for service in ahead if not record.was_sent_back(service)]):
+    not_rolled_back = record.not_back(observation.services)
+    if not (
+        stragglers := [service for service in not_rolled_back if not record.was_sent_back(service)]
+    ):
         return False
     since = max(
-        memory.began, memory.rolled_back_at, *(service.primary.at for service in stragglers)
+        history.began, history.rolled_back_at, *(service.primary.at for service in stragglers)
     )
-    has_twins = limits.situation(observation.services, observation.at).has_twins
+    has_twins = settings.situation(observation.services, observation.at).has_twins
     is_urgent = has_twins and any(service.runs_twice for service in stragglers)
-    return observation.at - since >= (_SHOWS_SECONDS if is_urgent else LAG_SECONDS / 2)
+    return observation.at - since >= (_ECS_VISIBILITY_SECONDS if is_urgent else LAG_SECONDS / 2)
 
 
 def nodes_are_done(
     observation: Observation,
-    memory: PollHistory,
+    history: PollHistory,
     record: DeploymentRecord,
-    limits: GuardSettings,
+    settings: GuardSettings,
     move: Move,
     gate: Gate | None,
 ) -> bool:
@@ -76,97 +81,110 @@ def nodes_are_done(
     if gate is None and move.whole:
         return True
     if (
-        memory.fault
+        history.fault
         or cluster.unsupported
-        or not _only_others_are_down(observation, memory, record)
+        or not _only_preexisting_nodes_are_down(observation, history, record)
     ):
         return False
-    if memory.down_since is not None:
-        is_lasting = observation.at - memory.down_since >= LAG_SECONDS
-        return record.rolls_back and not limits.managed and is_lasting
+    if history.down_since is not None:
+        is_lasting = observation.at - history.down_since >= LAG_SECONDS
+        return record.rolls_back and not settings.managed and is_lasting
     serves = gate is None and move.at_rest and not cluster.incomplete
-    return serves and observation.at - memory.steady_since >= LAG_SECONDS
+    return serves and observation.at - history.steady_since >= LAG_SECONDS
 
 
-def _only_others_are_down(
-    observation: Observation, memory: PollHistory, record: DeploymentRecord
+def _only_preexisting_nodes_are_down(
+    observation: Observation, history: PollHistory, record: DeploymentRecord
 ) -> bool:
     """Whether every node that's down is hung or cut off, in a task that predates this execution.
     Neither waiting nor a rollback would fix that."""
-    new = () if record.rolls_back else node_history.new_nodes(observation, record, memory)
+    new = () if record.rolls_back else node_history.new_nodes(observation, record, history)
     down = [
         node for node in observation.nodes if node.task not in {*observation.healthy_tasks, None}
     ]
-    older = observation.locked_tasks.intersection(memory.inherited or ())
+    preexisting = observation.locked_tasks.intersection(history.inherited or ())
     if not down or any(len(service.tasks) != service.desired for service in observation.tasks):
         return False
-    return all(node.task in older and node not in new and not node.knows_leader for node in down)
+    return all(
+        node.task in preexisting and node not in new and not node.knows_leader for node in down
+    )
 
 
 def finish(
-    observation: Observation, decision: Decision, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, decision: Decision, record: DeploymentRecord, settings: GuardSettings
 ) -> Decision:
     """End the execution's polls, unless ECS or a final check isn't ready for that yet."""
     poll = decision.poll
-    if waiting := _wait_for_ecs(observation, poll, record, limits):
-        return replace(decision, poll=waiting)
-    if move := _final_check(observation, poll.memory, record, limits):
+    if waiting_poll := _wait_for_ecs(observation, poll, record, settings):
+        return replace(decision, poll=waiting_poll)
+    if move := _wait_for_final_checks(observation, poll.memory, record, settings):
         return replace(
             decision, poll=replace(poll, waits_for=move.reason, rule=move.rule), move=move
         )
     if record.has_nothing_to_undo:
         hold = verdict.fault(verdict.HELD, verdict.NOTHING_TO_UNDO)
         return Decision(replace(poll, assessment=hold), decision.state, Move(""))
-    situation = limits.situation(observation.services, observation.at)
-    state = advance(decision.state, Completed(record.id, poll.memory.baked), situation).state
-    poll = replace(_last_poll(poll, state.record or record), assessment=_SUCCEEDED)
+    context = settings.situation(observation.services, observation.at)
+    state = advance(decision.state, Completed(record.id, poll.memory.baked), context).state
+    poll = replace(_build_final_poll(poll, state.record or record), assessment=_SUCCEEDED)
     return Decision(poll, state, Move(""))
 
 
 def _wait_for_ecs(
-    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, poll: PollState, record: DeploymentRecord, settings: GuardSettings
 ) -> PollState | None:
-    """Return the poll while ECS still has old tasks. If the execution ended now, the reconciler
-    would take them for a new deployment. It's held if nobody updates the remaining services."""
+    """Return the poll to continue with while ECS still has old tasks, or ``None`` once they're
+    gone.
+
+    If the execution ended now, the reconciler would mistake them for a new deployment. The
+    deployment is held if nobody updates the remaining services in time.
+    """
     services = record.mark_tasks(observation.tasks, observation.services)
-    outdated = {service.name: service.may_retire for service in services if service.outdated}
-    if any(outdated.values()):
+    may_retire_by_service = {
+        service.name: service.may_retire for service in services if service.outdated
+    }
+    if any(may_retire_by_service.values()):
         return poll
-    stuck = {*outdated}
+    stuck = {*may_retire_by_service}
     if record.rolls_back:
         stuck |= {*primary_by_service(record.not_back(observation.services))}
     if stuck:
         seconds, why = LAG_SECONDS, "ECS has not rolled back"
         if record.may_be_fix:
-            seconds, why = limits.node_seconds, "the fix has not been deployed to"
+            seconds, why = settings.node_seconds, "the fix has not been deployed to"
         if poll.at - poll.memory.progress_at < seconds:
             return poll
         return replace(
             poll, assessment=verdict.fault(verdict.HELD, f"{why} {', '.join(sorted(stuck))}")
         )
     if find_unfinished_deployments(observation.services):
-        memory = replace(poll.memory, progress_at=poll.at)
-        return replace(poll, memory=memory, waits_for="ECS is stopping the last old tasks.")
+        history = replace(poll.memory, progress_at=poll.at)
+        return replace(poll, memory=history, waits_for="ECS is stopping the last old tasks.")
     return None
 
 
-def _final_check(
-    observation: Observation, memory: PollHistory, record: DeploymentRecord, limits: GuardSettings
+def _wait_for_final_checks(
+    observation: Observation,
+    history: PollHistory,
+    record: DeploymentRecord,
+    settings: GuardSettings,
 ) -> Move | None:
     """Return the wait for the checks that normally precede a release, because none follows the last
     node: the copies of the data must agree, and a declared cluster must be able to spare a node."""
     if record.rolls_back:
         return None
-    if limits.compares:
-        if (comparison := copies.current(memory.copies, observation.facts)) is None:
+    if settings.compares:
+        if (comparison := copies.current(history.copies, observation.facts)) is None:
             return copies.COMPARING
         rule = Rule.COPIES_DIFFER if comparison.odd else Rule.COPIES_UNKNOWN
         if not (comparison.allows or rule in record.skips):
             return Move(comparison.sentence, rule=rule)
-    needed = [f"{node.address} {node.why_needed}." for node in observation.nodes if node.why_needed]
-    could_spare = len(memory.checked) > 1 and not observation.state.unlock
-    if could_spare and len(needed) >= quorum(observation.facts.observation.desired):
-        return Move(needed[0], rule=Rule.QUORUM_NEEDS_IT)
+    refusals = [
+        f"{node.address} {node.why_needed}." for node in observation.nodes if node.why_needed
+    ]
+    could_spare = len(history.checked) > 1 and not observation.state.unlock
+    if could_spare and len(refusals) >= quorum(observation.facts.observation.desired):
+        return Move(refusals[0], rule=Rule.QUORUM_NEEDS_IT)
     return None
 
 
@@ -175,7 +193,7 @@ def ended_elsewhere(
 ) -> PollState:
     """Return the last poll for a record that was ended by ECS, by the operator, or by an earlier
     attempt of the same Lambda invocation."""
-    last = _last_poll(poll, record)
+    last = _build_final_poll(poll, record)
     match poll.phase, record.status:
         case Phase.ROLLING_BACK, RecordStatus.ROLLED_BACK:
             return replace(last, assessment=_SUCCEEDED)
@@ -184,8 +202,8 @@ def ended_elsewhere(
     return replace(last, assessment=assess_deployment(last, observation.facts.policy))
 
 
-def _last_poll(poll: PollState, record: DeploymentRecord) -> PollState:
+def _build_final_poll(poll: PollState, record: DeploymentRecord) -> PollState:
     deployment = replace(record.deployment(), stages=poll.deployment.stages)
     return replace(
-        poll, deployment=deployment, phase=_LAST_PHASES[record.status], due=(), rule=None
+        poll, deployment=deployment, phase=_FINAL_PHASES[record.status], due=(), rule=None
     )

@@ -5,7 +5,7 @@ that gives a copy up, makes a new one or moves leadership, and before the deploy
 result is remembered for half a minute.
 
 Example: the leader has lost writes, and the other two agree. It is due first. Leadership moves to
-a sound voter before the new node is admitted, so that node gets a whole copy. Then the copies are
+an intact voter before the new node is admitted, so that node gets a whole copy. Then the copies are
 compared again, and the odd one is removed.
 """
 
@@ -23,93 +23,109 @@ from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.poll_state import Compared, compared_tasks
 from quorumshift.guard.model.services import ServiceTasks
 
-FRESH_SECONDS, RETRY_SECONDS = 30.0, 3.0
-"""How long a comparison counts; and one that could not tell."""
-_GIVES_UP = (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
+FRESH_SECONDS = 30.0
+"""How long a comparison stays valid."""
+RETRY_SECONDS = 3.0
+"""How soon an inconclusive comparison is repeated."""
+_STEPS_THAT_DROP_A_COPY = (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
 _NEEDS_LEADER = (StepKind.ADMIT, StepKind.TRANSFER)
 COMPARING = Move("Comparing data across the nodes.", rule=Rule.COPIES_UNKNOWN, compare=True)
 
 
-def current(last: Compared | None, facts: ClusterAnalysis) -> Comparison | None:
-    """Return the result if it still counts. An agreement also holds for fewer voters."""
+def current(last: Compared | None, analysis: ClusterAnalysis) -> Comparison | None:
+    """Return the last comparison if it's recent and covers the same tasks. A passing result also
+    stays valid for a subset of them."""
     if last is None:
         return None
     result = last.result
-    tasks = compared_tasks(facts)
-    limit = RETRY_SECONDS if result.agreement is Agreement.UNKNOWN else FRESH_SECONDS
+    tasks = compared_tasks(analysis)
+    max_age = RETRY_SECONDS if result.agreement is Agreement.UNKNOWN else FRESH_SECONDS
     covers = tasks <= last.tasks if result.allows else tasks == last.tasks
-    return result if covers and facts.observation.at - last.at <= limit else None
+    return result if covers and analysis.observation.at - last.at <= max_age else None
 
 
 def checked(
     move: Move,
-    facts: ClusterAnalysis,
+    analysis: ClusterAnalysis,
     services: Sequence[ServiceTasks],
     last: Compared | None,
     *,
     undo: bool,
 ) -> Move:
-    """Return the move, or what the copies require instead. ``undo``: a swap is being undone, which
-    removes only the node that has just come."""
+    """Return the move if the members' data allows it. Otherwise, return the comparison, wait or
+    leadership transfer that must come first.
+
+    ``undo`` means that a replacement is being undone, which removes only the node that has just
+    joined.
+    """
     step = move.step
-    node = facts.observation.node(step.address) if step else None
-    if not (step and node and facts.known) or move.shared or not facts.leader.task:
+    node = analysis.observation.node(step.address) if step else None
+    if not (step and node and analysis.known) or move.shared or not analysis.leader.task:
         return move
-    gives_up = step.kind in _GIVES_UP and node in facts.health.healthy and node.task and not undo
-    if not (gives_up or step.kind in _NEEDS_LEADER):
+    drops_copy = (
+        step.kind in _STEPS_THAT_DROP_A_COPY
+        and node in analysis.health.healthy
+        and node.task
+        and not undo
+    )
+    if not (drops_copy or step.kind in _NEEDS_LEADER):
         return move
-    if (copies := current(last, facts)) is None:
+    if (comparison := current(last, analysis)) is None:
         return replace(COMPARING, due=move.due)
     # The first due node goes next, unless this step only repairs the cluster or serves the bake.
-    due = next((due_node.address for due_node in move.due[:1] if due_node.rule is None), None)
-    leaving = node if gives_up else facts.observation.node(due or "")
-    if leaving in facts.health.healthy and (held := _wait_for_copies(leaving, copies, services)):
-        return replace(held, due=move.due)
-    if instead := _with_sound_leader(step, facts, copies):
-        return replace(instead, due=move.due)
-    if gives_up:
-        return replace(move, step=replace(step, reason=f"{step.reason} {copies.sentence}"))
+    due_address = next(
+        (due_node.address for due_node in move.due[:1] if due_node.rule is None), None
+    )
+    leaving = node if drops_copy else analysis.observation.node(due_address or "")
+    if leaving in analysis.health.healthy and (
+        wait := _wait_for_copies(leaving, comparison, services)
+    ):
+        return replace(wait, due=move.due)
+    if leader_move := _require_intact_leader(step, analysis, comparison):
+        return replace(leader_move, due=move.due)
+    if drops_copy:
+        return replace(move, step=replace(step, reason=f"{step.reason} {comparison.sentence}"))
     return move
 
 
 def _wait_for_copies(
-    node: Node | None, copies: Comparison, services: Sequence[ServiceTasks]
+    node: Node | None, comparison: Comparison, services: Sequence[ServiceTasks]
 ) -> Move | None:
-    """Return the wait if the copies cannot spare this node. A rollback waits only for a known
-    difference: the bad version may be what hides them."""
-    if node is None or copies.spares(node.address):
+    """Return a wait if the node's copy of the data may be needed. A rollback waits only for a
+    confirmed difference, because the bad version may be what prevents the comparison."""
+    if node is None or comparison.spares(node.address):
         return None
-    if copies.agreement is Agreement.DIFFER:
-        return Move(copies.sentence, rule=Rule.COPIES_DIFFER)
+    if comparison.agreement is Agreement.DIFFER:
+        return Move(comparison.sentence, rule=Rule.COPIES_DIFFER)
     if any(node.task in service.unproven and node.task in service.outdated for service in services):
         return None
-    return Move(copies.sentence, rule=Rule.COPIES_UNKNOWN)
+    return Move(comparison.sentence, rule=Rule.COPIES_UNKNOWN)
 
 
-def _with_sound_leader(step: Step, facts: ClusterAnalysis, copies: Comparison) -> Move | None:
-    """Return the move that keeps an outvoted copy from leading. A new node copies the leader, so a
-    copy that is known to be wrong must not lead."""
-    leader = facts.leader
+def _require_intact_leader(
+    step: Step, analysis: ClusterAnalysis, comparison: Comparison
+) -> Move | None:
+    """Return a transfer or a wait if the step would leave a leader whose data differs from the
+    majority's. New nodes would copy that data."""
+    leader = analysis.leader
     if step.kind is StepKind.TRANSFER:
-        wrong = step.address
+        next_leader = step.address
     elif step.address != leader.address:
-        wrong = leader.address
+        next_leader = leader.address
     else:
         return None
-    if not copies.outvotes(wrong):
+    if not comparison.outvotes(next_leader):
         return None
-    sound = [
+    intact_nodes = [
         node
-        for node in facts.health.healthy
-        if node.address not in copies.odd and node is not leader
+        for node in analysis.health.healthy
+        if node.address not in comparison.odd and node is not leader
     ]
-    why = (
-        f"{wrong} must not be the leader, because new nodes would copy its data. {copies.sentence}"
-    )
-    if not (sound and facts.capabilities.leadership_transfer):
+    why = f"{next_leader} must not be the leader, because new nodes would copy its data. {comparison.sentence}"
+    if not (intact_nodes and analysis.capabilities.leadership_transfer):
         advice = "Leadership cannot be transferred, so stop the leader's task to force an election."
         return Move(f"{why} {advice}", rule=Rule.COPIES_DIFFER)
-    successor = sound[0]
+    successor = intact_nodes[0]
     return Move(
         why, Step(StepKind.TRANSFER, successor.address, successor.raft_id, successor.task, why)
     )

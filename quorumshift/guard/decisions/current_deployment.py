@@ -27,14 +27,14 @@ def find_open_or_held_record(observation: Observation) -> DeploymentRecord | Non
 
 
 def list_services_under_evaluation(observation: Observation) -> Collection[str]:
-    """Return the services whose new version the guard is judging."""
+    """Return the names of the services whose new version the guard is evaluating."""
     record = observation.record
     return record.judged_targets(observation.services) if record else ()
 
 
 def classify_tasks(observation: Observation) -> tuple[ServiceTasks, ...]:
-    """Return each service's tasks, with what the record knows of their versions. A deployment that
-    is held only for its deadline or a freeze is not known as bad."""
+    """Return each service's tasks, annotated with which are unproven or replaceable. A deployment
+    that's held only by its deadline or a freeze isn't treated as bad."""
     record = find_open_or_held_record(observation)
     if record and (record.is_open or record.ended_by is not EndedBy.NOTHING):
         return record.mark_tasks(observation.tasks, observation.services)

@@ -26,68 +26,79 @@ from quorumshift.guard.model.services import find_unfinished_deployments
 from quorumshift.guard.model.state import GuardState
 
 
-def decide(observation: Observation, last: PollState, limits: GuardSettings) -> Decision:
-    """Return what to do now. ``last`` names a deployment if an execution is following one."""
-    poll = evidence.start_poll(observation, last, limits)
+def decide(observation: Observation, last_poll: PollState, settings: GuardSettings) -> Decision:
+    """Decide what to do for one observation: update the record, evaluate the new version, choose a
+    move, and check for completion. ``last_poll`` has a deployment ID only within an execution."""
+    poll = evidence.start_poll(observation, last_poll, settings)
     if not (observation.record and poll.deployment.id):
-        return _without_execution(observation, poll, limits)
+        return _decide_without_execution(observation, poll, settings)
 
-    # PollDeployment follows a running record, and PollRollback one that has turned around.
-    followed = (
+    # PollDeployment follows a running record, and PollRollback one that is rolling back.
+    expected_status = (
         RecordStatus.ROLLING_BACK if poll.phase is Phase.ROLLING_BACK else RecordStatus.RUNNING
     )
     state = observation.state
     record = observation.record
     if observation.later:
         record = superseded(record, observation.later)
-    elif record.status is followed:
+    elif record.status is expected_status:
         is_down = verdict.is_old_version_down(poll.memory, observation, record)
         event = Observed(record.id, poll.memory.targets, observation.unfit, is_down)
-        state = advance(state, event, limits.situation(observation.services, observation.at)).state
+        state = advance(
+            state, event, settings.situation(observation.services, observation.at)
+        ).state
         record = state.record or record
     # If the record has just ended, the evidence must still explain why.
-    poll = evidence.collect(observation, poll, replace(record, status=followed))
-    if record.status is not followed:
+    poll = evidence.collect(observation, poll, replace(record, status=expected_status))
+    if record.status is not expected_status:
         return Decision(completion.ended_elsewhere(observation, poll, record), state, Move(""))
     if pinned := [service.name for service in filter(state.asks_for_tag, observation.services)]:
         return _unpin(pinned, poll, state)
 
-    poll = evidence.judge(observation, poll, record, limits, max(0.0, observation.at - last.at))
-    poll, gate = find_gate(observation, poll, record, limits)
-    move = Chooser(observation, poll, limits, record.skips).for_execution(record, gate)
-    poll = _with_wait(observation, poll, limits, move, gate)
-    poll = _with_stages(observation, poll, record)
+    poll = evidence.judge(
+        observation, poll, record, settings, max(0.0, observation.at - last_poll.at)
+    )
+    poll, gate = find_gate(observation, poll, record, settings)
+    move = Chooser(observation, poll, settings, record.skips).for_execution(record, gate)
+    poll = _add_wait_reason(observation, poll, settings, move, gate)
+    poll = _add_stages(observation, poll, record)
 
     if _can_stop_now(observation, poll, move):
         return Decision(replace(poll, assessment=poll.memory.fault), state, Move(move.reason))
-    if completion.has_stragglers(observation, poll.memory, record, limits):
-        memory = replace(poll.memory, rolled_back_at=poll.at, progress_at=poll.at)
+    if completion.has_stragglers(observation, poll.memory, record, settings):
+        history = replace(poll.memory, rolled_back_at=poll.at, progress_at=poll.at)
         return Decision(
-            replace(poll, memory=memory), state, Move(move.reason), starts_rollback=True
+            replace(poll, memory=history), state, Move(move.reason), starts_rollback=True
         )
-    if completion.nodes_are_done(observation, poll.memory, record, limits, move, gate):
-        return completion.finish(observation, Decision(poll, state, move), record, limits)
-    return _with_prompts(Decision(poll, state, move), GateContext(observation, poll, record), gate)
+    if completion.nodes_are_done(observation, poll.memory, record, settings, move, gate):
+        return completion.finish(observation, Decision(poll, state, move), record, settings)
+    return _add_check_or_approval(
+        Decision(poll, state, move), GateContext(observation, poll, record), gate
+    )
 
 
-def _without_execution(
-    observation: Observation, poll: PollState, limits: GuardSettings
+def _decide_without_execution(
+    observation: Observation, poll: PollState, settings: GuardSettings
 ) -> Decision:
     """Decide for a reconciler. Once ECS has only one version left, that version must repair the
     cluster even if it has failed, so the record no longer matters."""
     record = observation.record
-    is_mixed = find_unfinished_deployments(observation.services) or poll.memory.left
-    unfinished = record if record and is_mixed and not record.is_finished else None
+    has_mixed_versions = find_unfinished_deployments(observation.services) or poll.memory.left
+    unfinished = record if record and has_mixed_versions and not record.is_finished else None
     gate = next(closed_gates(GateContext(observation, poll, unfinished), ()), None)
-    move = Chooser(observation, poll, limits, ()).choose(unfinished, gate)
-    return Decision(_with_wait(observation, poll, limits, move, gate), observation.state, move)
+    move = Chooser(observation, poll, settings, ()).choose(unfinished, gate)
+    return Decision(
+        _add_wait_reason(observation, poll, settings, move, gate), observation.state, move
+    )
 
 
 def _unpin(names: list[str], poll: PollState, state: GuardState) -> Decision:
     """Redeploy these services with the team's tags instead of a rollback's pinned digests."""
-    shown = {name: target for name, target in poll.memory.targets.items() if name not in names}
+    other_targets = {
+        name: target for name, target in poll.memory.targets.items() if name not in names
+    }
     why = f"Redeploying {and_list(names)} with the image that the tag now points to."
-    poll = replace(poll, memory=replace(poll.memory, targets=shown), waits_for=why)
+    poll = replace(poll, memory=replace(poll.memory, targets=other_targets), waits_for=why)
     return Decision(poll, state, Move(why), unpins=tuple(names))
 
 
@@ -102,21 +113,25 @@ def _can_stop_now(observation: Observation, poll: PollState, move: Move) -> bool
     return poll.memory.fault is not None and (move.at_rest or is_stuck or is_overdue)
 
 
-def _with_prompts(decision: Decision, progress: GateContext, gate: Gate | None) -> Decision:
+def _add_check_or_approval(decision: Decision, context: GateContext, gate: Gate | None) -> Decision:
     """Add the check to run, or the approval to request, that would open the gate."""
     if gate is None:
         return decision
     if gate.rule is Rule.CHECKS:
-        return replace(decision, check=progress.unchecked[0])
-    if progress.poll.outage and progress.poll.memory.outage_is_unrelated:
-        gate = gate_against_rescue(progress) or gate
+        return replace(decision, check=context.unchecked[0])
+    if context.poll.outage and context.poll.memory.outage_is_unrelated:
+        gate = gate_against_rescue(context) or gate
     if gate.rule is Rule.APPROVAL:
-        return replace(decision, ask=approval_to_ask(progress))
+        return replace(decision, ask=approval_to_ask(context))
     return decision
 
 
-def _with_wait(
-    observation: Observation, poll: PollState, limits: GuardSettings, move: Move, gate: Gate | None
+def _add_wait_reason(
+    observation: Observation,
+    poll: PollState,
+    settings: GuardSettings,
+    move: Move,
+    gate: Gate | None,
 ) -> PollState:
     """Add what the next step is waiting for, and the rule that best explains it."""
     rule = move.rule or next((node.rule for node in move.due), None)
@@ -126,7 +141,7 @@ def _with_wait(
         rule = gate.rule
     why = gate.why if gate and move.whole else move.reason
     if not (move.step or observation.facts.observation.unsupported):
-        why = why_no_quorum(observation, limits) or why
+        why = why_no_quorum(observation, settings) or why
     return replace(
         poll,
         waits_for=why,
@@ -137,11 +152,11 @@ def _with_wait(
     )
 
 
-def _with_stages(observation: Observation, poll: PollState, record: DeploymentRecord) -> PollState:
-    """Add the phase, and how far each node's replacement is."""
-    baking = "" if Rule.BAKING in record.skips else poll.memory.baking_task
-    phase = Phase.BAKING if baking else row_of(poll.rule).phase
+def _add_stages(observation: Observation, poll: PollState, record: DeploymentRecord) -> PollState:
+    """Add the deployment's phase and each node's replacement status to the poll."""
+    baking_task = "" if Rule.BAKING in record.skips else poll.memory.baking_task
+    phase = Phase.BAKING if baking_task else row_of(poll.rule).phase
     if record.status is RecordStatus.ROLLING_BACK:
         phase = Phase.ROLLING_BACK
-    stages = labels.stages(observation, record, poll, baking)
+    stages = labels.stages(observation, record, poll, baking_task)
     return replace(poll, deployment=replace(record.deployment(), stages=stages), phase=phase)

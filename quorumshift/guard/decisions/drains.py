@@ -17,44 +17,56 @@ from quorumshift.guard.model.poll_state import DoneStep
 from quorumshift.guard.model.services import ServiceTasks
 
 REQUESTS = (StepKind.DRAIN, StepKind.DONE)
-_OF_A_RESTART = (*REQUESTS, StepKind.RELEASE)
+_RESTART_STEPS = (*REQUESTS, StepKind.RELEASE)
 _HANDOVER_SECONDS = 30.0
-"""After so long a node that still leads is asked again."""
+"""How long to wait before draining a node again if it's still the leader."""
 
 
 def is_for_scale_in(move: Move, steps: Sequence[DoneStep]) -> bool:
-    """Whether requests are due although nobody deploys."""
+    """Whether requests are needed outside a deployment: a node is surplus, or one has been
+    drained."""
     surplus = any(due_node.due is ReplacementReason.SURPLUS for due_node in move.due)
     return surplus or any(step.kind is StepKind.DRAIN for step in steps)
 
 
 def with_requests(
     move: Move,
-    facts: ClusterAnalysis,
+    analysis: ClusterAnalysis,
     services: Sequence[ServiceTasks],
     steps: Sequence[DoneStep],
     requests: Collection[StepKind],
 ) -> Move:
-    """Return the move, or the request that comes before it. A node that is not ready gets none: it
-    may be unable to answer. Nor does one of a bad version, unless it says that it needs a drain."""
+    """Return the move, or the ``drain`` or ``done`` request that must precede it.
+
+    An unready node is released without a request, because it may be unable to respond. So is a node
+    of a bad version, unless it reports that it needs draining.
+    """
     step = move.step
-    cluster = facts.observation
-    ready = facts.health.healthy
-    last = next((step for step in reversed(steps) if step.kind in _OF_A_RESTART), None)
-    if last and last.kind is StepKind.DRAIN and (waits := _wait_for_drain(move, facts, last)):
-        return waits
-    owes_done = last.kind is not StepKind.DONE if last else StepKind.DRAIN in requests
+    cluster = analysis.observation
+    ready = analysis.health.healthy
+    last_step = next((step for step in reversed(steps) if step.kind in _RESTART_STEPS), None)
+    if (
+        last_step
+        and last_step.kind is StepKind.DRAIN
+        and (wait := _wait_for_drain(move, analysis, last_step))
+    ):
+        return wait
+    owes_done = last_step.kind is not StepKind.DONE if last_step else StepKind.DRAIN in requests
     node = cluster.node(step.address) if step and step.kind is StepKind.RELEASE else None
     undrained = bool(node and node.report and node.report.undrained)
-    bad = node and any(node.task in service.unproven for service in services) and not undrained
-    if node and (node not in ready or bad):
+    skips_drain = (
+        node and any(node.task in service.unproven for service in services) and not undrained
+    )
+    if node and (node not in ready or skips_drain):
         return move
-    if node and last and owes_done and last.address == node.address and not undrained:
+    if node and last_step and owes_done and last_step.address == node.address and not undrained:
         return move
-    is_same_node = node and last and last.address == node.address
+    is_same_node = node and last_step and last_step.address == node.address
     if owes_done and StepKind.DONE in requests and (node or move.whole) and not is_same_node:
         return Move(
-            "All nodes have rejoined.", done_step(facts, "All nodes have rejoined."), due=move.due
+            "All nodes have rejoined.",
+            done_step(analysis, "All nodes have rejoined."),
+            due=move.due,
         )
     if node and (StepKind.DRAIN in requests or undrained):
         drain = Step(
@@ -64,23 +76,27 @@ def with_requests(
     return move
 
 
-def _wait_for_drain(move: Move, facts: ClusterAnalysis, drain: DoneStep) -> Move | None:
-    """Return the wait for the end of a drain. Meanwhile the cluster need not be able to spare its
-    node."""
-    node = facts.observation.node(drain.address)
+def _wait_for_drain(move: Move, analysis: ClusterAnalysis, drain: DoneStep) -> Move | None:
+    """Return a wait while the next node to replace is still draining, even if the cluster can't
+    spare it yet. Return ``None`` if there's no such node, or if an overdue leader should be drained
+    again."""
+    node = analysis.observation.node(drain.address)
     if not (node and node.report and node.report.undrained and move.due):
         return None
-    first = move.due[0]
-    releases = not move.step or move.step.kind is StepKind.RELEASE
-    is_late = node is facts.health.leader and facts.observation.at - drain.at >= _HANDOVER_SECONDS
-    is_next = first.address == node.address and first.rule in (None, Rule.QUORUM_NEEDS_IT)
-    if not (is_next and releases) or (is_late and move.step):
+    first_due = move.due[0]
+    is_release_or_wait = not move.step or move.step.kind is StepKind.RELEASE
+    is_late = (
+        node is analysis.health.leader and analysis.observation.at - drain.at >= _HANDOVER_SECONDS
+    )
+    is_next = first_due.address == node.address and first_due.rule in (None, Rule.QUORUM_NEEDS_IT)
+    if not (is_next and is_release_or_wait) or (is_late and move.step):
         return None
     why = f"{node.address} {node.report.undrained}."
     return Move(why, at_rest=True, due=move.due, rule=Rule.QUORUM_NEEDS_IT)
 
 
-def done_step(facts: ClusterAnalysis, reason: str) -> Step | None:
-    """Return the step ``done``; ``None``: no node answers."""
-    node = next((voter for voter in facts.observation.voters if voter.report), None)
+def done_step(analysis: ClusterAnalysis, reason: str) -> Step | None:
+    """Build a ``done`` request for the first responding voter, or return ``None`` if none
+    responds."""
+    node = next((voter for voter in analysis.observation.voters if voter.report), None)
     return Step(StepKind.DONE, node.address, node.raft_id, node.task, reason) if node else None

@@ -21,11 +21,27 @@ from quorumshift.guard.decisions.outage import may_be_cluster_wide_unreadiness
 from quorumshift.guard.decisions.rules import GATES, RULES, ForOneNode
 from quorumshift.guard.model.services import ServiceTasks, may_run_beside
 
-_FEWEST_DECLARED = 2
+_MIN_DECLARED_NODES = 2
 
 
 class ReplacementPlanner:
-    """One observation of the nodes, with what follows from it. ``rules`` asks its predicates."""
+    """Derives the replacement order from one observation, and provides the predicates for
+    ``rules``.
+
+    A *current* task is one that isn't outdated. A *gate* is a rule that holds all nodes. In a
+    *swap*, the successor gets its vote before the old member is removed. ``nodes.next_move``
+    documents the constructor's parameters. The derived attributes are:
+
+    ``tasks``, ``live``, ``healthy``: the nodes with a task, the voters among them, and the healthy
+    voters.
+    ``known``: the cluster's state is known and supported.
+    ``automatic``: the server promotes new members automatically.
+    ``homes``: each task's service.
+    ``wanted``: the target number of voters.
+    ``beside``: ECS may start a declared node's successor before it stops the node.
+    ``surplus``, ``short``: there are too many or too few running voters.
+    ``whole``: every voter is healthy, and none is missing.
+    """
 
     def __init__(
         self,
@@ -67,13 +83,13 @@ class ReplacementPlanner:
             else cluster.desired
         )
         wanted = min(cluster.desired_voters, facts.policy.wanted_voters(desired) or desired)
-        fewest = _FEWEST_DECLARED if cluster.declared else facts.policy.minimum_voters
-        self.wanted = max(wanted, min(fewest, len(cluster.voters)))
+        minimum = _MIN_DECLARED_NODES if cluster.declared else facts.policy.minimum_voters
+        self.wanted = max(wanted, min(minimum, len(cluster.voters)))
         self.beside = not managed and may_run_beside(services)
         self.surplus = len(self.live) > self.wanted
         # One service may lose its voter while another has two. The total then looks right.
-        gaps = [service.desired - self.count_voters(service) for service in services] or [0]
-        self.short = len(self.live) < self.wanted or min(gaps) < 0 < max(gaps)
+        shortfalls = [service.desired - self.count_voters(service) for service in services] or [0]
+        self.short = len(self.live) < self.wanted or min(shortfalls) < 0 < max(shortfalls)
         self.whole = len(self.healthy) == len(cluster.voters) and not (
             self.short or cluster.incomplete
         )
@@ -82,39 +98,41 @@ class ReplacementPlanner:
 
     @cached_property
     def due(self) -> dict[str, ReplacementReason]:
-        """Address → why that node is due."""
+        """The reason that each node is due for replacement, by address."""
         outdated = [
             node
             for node in (self.live if self.managed else self.tasks)
             if not self.is_current(node)
         ]
-        if self.observation.declared and not outdated:  # each may be the one that a scale-in takes
+        if self.observation.declared and not outdated:  # a scale-in could stop any of the tasks
             crowded = (
                 node for node in self.tasks if self.count_free_locks(self.service_of(node)) < 0
             )
             return {
-                node.address: self._why_due(node, ReplacementReason.SURPLUS) for node in crowded
+                node.address: self._get_due_reason(node, ReplacementReason.SURPLUS)
+                for node in crowded
             }
         if any(service.outdated for service in self.services) or not self.managed:
             return {
-                node.address: self._why_due(node, ReplacementReason.OUTDATED) for node in outdated
+                node.address: self._get_due_reason(node, ReplacementReason.OUTDATED)
+                for node in outdated
             }
-        unwanted = (node for node in self.live if node.address not in self._chosen)
+        unwanted = (node for node in self.live if node.address not in self._chosen_voters)
         return {
             node.address: ReplacementReason.ASKED_FOR
             if node.leaving
-            else self._why_due(node, ReplacementReason.SURPLUS)
+            else self._get_due_reason(node, ReplacementReason.SURPLUS)
             for node in unwanted
         }
 
-    def _why_due(self, node: Node, otherwise: ReplacementReason) -> ReplacementReason:
+    def _get_due_reason(self, node: Node, default: ReplacementReason) -> ReplacementReason:
         if self.known and node not in self.healthy:
             return ReplacementReason.UNHEALTHY
-        return self.service_of(node).due.get(str(node.task), otherwise)
+        return self.service_of(node).due.get(str(node.task), default)
 
     @cached_property
-    def _chosen(self) -> frozenset[str]:
-        """The current nodes that should vote."""
+    def _chosen_voters(self) -> frozenset[str]:
+        """The addresses of the current nodes that should vote."""
         chosen: list[str] = []
         for service in self.services:
             own_nodes = [
@@ -130,7 +148,7 @@ class ReplacementPlanner:
 
     @cached_property
     def queue(self) -> list[Node]:
-        """The due nodes, in the order of their turns."""
+        """The due nodes, in replacement order."""
         return sorted(
             (node for node in self.tasks if node.address in self.due), key=self._queue_key
         )
@@ -138,15 +156,15 @@ class ReplacementPlanner:
     def _queue_key(self, node: Node) -> tuple[object, ...]:
         """Return the sort key of a due node. ``False`` sorts first."""
         service = self.service_of(node)
-        begun = self.count_voters(service) > service.desired or any(
+        swap_has_begun = self.count_voters(service) > service.desired or any(
             self.service_of(other) is service for other in self.learners
         )
         return (
             not service.may_retire or has_external_protection(node, self.observation.at),
             node in self.healthy,
-            node.report is not None,  # the quorum may need one that only lags
-            not begun,
-            self.is_locked(node),  # ECS may be stopping one that is not
+            node.report is not None,  # the quorum may need a node that only lags
+            not swap_has_begun,
+            self.is_locked(node),  # ECS may be stopping an unlocked node
             node.raft_id not in self.alarmed,
             node.raft_id not in self.odd,
             not (self.gate and node.task in self.gate.exempt),
@@ -165,13 +183,15 @@ class ReplacementPlanner:
 
     @cached_property
     def _voters_by_zone(self) -> Counter[str]:
-        """Zone → its voters, with the next new one if that can be in this zone."""
+        """The number of voters in each zone, plus one in every zone that the next new voter may be
+        in."""
         spares = [] if self.surplus else self.list_all_spares()
-        coming = {node.zone for node in self.learners or spares}
-        return Counter([*(node.zone for node in self.live), *coming])
+        joining_zones = {node.zone for node in self.learners or spares}
+        return Counter([*(node.zone for node in self.live), *joining_zones])
 
     def count_instance_peers(self, node: Node) -> int:
-        """How many other voters and learners end with its instance."""
+        """Count the other voters and learners on the node's EC2 instance, which would fail with
+        it."""
         others = (other for other in (*self.live, *self.learners) if other is not node)
         return sum(other.instance == node.instance for other in others) if node.instance else 0
 
@@ -179,22 +199,22 @@ class ReplacementPlanner:
 
     @cached_property
     def victim(self) -> Node | None:
-        """The due node whose turn it is, or whose swap has begun."""
-        return next((node for node in self.queue[:1] if not self._rule_for(node)), None)
+        """The node to replace now: the first in the queue, unless a rule holds it."""
+        return next((node for node in self.queue[:1] if not self._find_blocking_rule(node)), None)
 
-    def _rule_for(self, node: Node) -> Rule | None:
+    def _find_blocking_rule(self, node: Node) -> Rule | None:
         """Return the first rule that holds a due node."""
         first_gate = next(iter(GATES))
         for rule, row in RULES.items():
-            if rule is first_gate and (gate := self._gate_for(node)):
+            if rule is first_gate and (gate := self._find_gate_rule(node)):
                 return gate
             if isinstance(row, ForOneNode) and rule not in self.skips and row.holds(self, node):
                 return rule
         return None
 
-    def _gate_for(self, node: Node) -> Rule | None:
+    def _find_gate_rule(self, node: Node) -> Rule | None:
         """Return the rule under which the gate, or a bad version, holds this node."""
-        if self._is_gated_by_last_node(node):
+        if self._is_gated_by_previous_replacement(node):
             return Rule.ONE_AT_A_TIME
         if self.gate and self.gate.rule not in self.skips and self._is_gated(node):
             return self.gate.rule
@@ -202,13 +222,19 @@ class ReplacementPlanner:
 
     def has_twins(self) -> bool:
         """Whether a static node runs twice."""
-        twice = (service for service in self.services if len(service.tasks) > service.desired)
+        overfull_services = (
+            service for service in self.services if len(service.tasks) > service.desired
+        )
         static = not (self.managed or self.beside)
-        return static and any(service.outdated or service.desired <= 1 for service in twice)
+        return static and any(
+            service.outdated or service.desired <= 1 for service in overfull_services
+        )
 
     def _has_stand_in(self, node: Node) -> bool:
-        """Whether the cluster relies on a new node beside this broken one. That one needs its lock,
-        or a rollback would take a second node down."""
+        """Whether the node is unhealthy, and the cluster relies on a healthy surge node instead.
+
+        The surge node needs to take over the lock, or a rollback would take a second node down.
+        """
         return node not in self.healthy and any(other in self.healthy for other in self.surge_nodes)
 
     def _is_gated(self, node: Node) -> bool:
@@ -221,17 +247,18 @@ class ReplacementPlanner:
         swapping = self.managed and not self.automatic and (self.surplus or self.learners)
         return bool(self.gate and (RULES[self.gate.rule].undoes_swap or not swapping))
 
-    def _is_gated_by_last_node(self, node: Node) -> bool:
+    def _is_gated_by_previous_replacement(self, node: Node) -> bool:
         """Whether the cluster is not stable yet because an earlier node is being replaced."""
         stabilising = self.gate is not None and self.gate.rule is Rule.STABILISING
         return stabilising and self._is_gated(node) and self.awaits_successor()
 
     def _has_bad_successor(self, node: Node) -> bool:
-        """Whether its service may retire no node, and none stands in for this one yet."""
+        """Whether the node's service isn't allowed to replace nodes with its current version, and
+        no healthy new node has already taken this node's place."""
         return not (self.service_of(node).may_retire or self._has_stand_in(node))
 
     def is_protected_by_others(self, node: Node) -> bool:
-        """Whether somebody else has protected its task."""
+        """Whether another user or tool has enabled scale-in protection on the node's task."""
         return has_external_protection(node, self.observation.at)
 
     def is_behind_another(self, node: Node) -> bool:
@@ -239,24 +266,32 @@ class ReplacementPlanner:
         return node is not self.queue[0] or self.awaits_successor()
 
     def lacks_successor(self, node: Node) -> bool:
-        """Whether a new declared node must be ready beside this one, and is not."""
-        comes_first = self.beside and self.service_of(node).surges and not self.is_current(node)
-        is_there = any(other in self.healthy for other in self.surge_nodes)
-        return comes_first and node in self.healthy and self.is_locked(node) and not is_there
+        """Whether this healthy declared node must stay locked until its successor is ready."""
+        successor_starts_first = (
+            self.beside and self.service_of(node).surges and not self.is_current(node)
+        )
+        is_successor_ready = any(other in self.healthy for other in self.surge_nodes)
+        return (
+            successor_starts_first
+            and node in self.healthy
+            and self.is_locked(node)
+            and not is_successor_ready
+        )
 
     @cached_property
     def surge_nodes(self) -> list[Node]:
-        """The new declared nodes that run beside all the wanted ones."""
+        """The new, unlocked declared nodes that ECS runs in addition to the desired count."""
         new = (node for node in self.tasks if self.is_current(node) and not self.is_locked(node))
         return [*new] if self.beside and len(self.tasks) > self.observation.desired else []
 
     def why_alarm_keeps(self, node: Node) -> str:
-        """Say why an alarm of the cluster keeps this node; empty: none does. A node that does not
-        answer has no copy to keep."""
+        """Return why a cluster alarm prevents replacing the node, or an empty string. An
+        unresponsive node has no copy of the data to preserve."""
         return kept_by_alarm(self.observation, node) if node.report else ""
 
     def why_no_room(self, node: Node) -> str:
-        """Say which node that stays lacks room, and so keeps this one; empty: none does."""
+        """Return why a responding node must wait because a node that isn't due is out of storage,
+        or an empty string."""
         for other in self.tasks if node.report else ():
             if other.report and other.report.no_space_reason and other.address not in self.due:
                 return (
@@ -271,28 +306,33 @@ class ReplacementPlanner:
         def rule(node: Node) -> Rule | None:
             waits = node is self.victim and not (self.surplus or self.must_stop_as_voter(node))
             unready = waits and not self.list_spares(self.service_of(node))
-            return Rule.SUCCESSOR_NOT_READY if unready else self._rule_for(node)
+            return Rule.SUCCESSOR_NOT_READY if unready else self._find_blocking_rule(node)
 
         return tuple(
             DueNode(node.address, self.due[node.address], rule(node)) for node in self.queue
         )
 
     def awaits_successor(self) -> bool:
-        """Whether an earlier node is still being replaced, or one that stays is down."""
+        """Whether an earlier node is still being replaced, or a node that isn't due is down."""
         if self.managed:
             down = any(
                 node.address not in self.due and node not in self.healthy for node in self.live
             )
             return down or self.short or len(self.observation.voters) != len(self.live)
         counted = [node for node in self.tasks if node in self.healthy or not self.is_current(node)]
-        counted = [node for node in self.tasks if node in counted or self._only_echoes(node)]
+        counted = [
+            node
+            for node in self.tasks
+            if node in counted or self._may_be_unready_because_of_peer(node)
+        ]
         return any(
             sum(node.task in service.tasks for node in counted) < service.desired
             for service in self.services
         )
 
-    def _only_echoes(self, node: Node) -> bool:
-        """Whether a declared node says no because another is away."""
+    def _may_be_unready_because_of_peer(self, node: Node) -> bool:
+        """Whether a locked declared node may be reporting "not ready" only because another node is
+        down."""
         return (
             bool(node.report)
             and self.is_locked(node)
@@ -300,8 +340,8 @@ class ReplacementPlanner:
         )
 
     def lacks_locks(self, victim: Node) -> bool:
-        """Whether a second voter would be without a lock: the desired count is too low, or somebody
-        else's protection takes a slot."""
+        """Whether releasing ``victim`` would leave a second voter unlocked, because the desired
+        count is too low or external protection uses up one of the service's locks."""
         unlocked = sum(not self.is_locked(node) for node in self.healthy if node is not victim)
         return self.observation.desired < self.wanted or unlocked > max(
             0, len(self.live) - self.wanted
@@ -320,36 +360,42 @@ class ReplacementPlanner:
         return node.report is not None and others < quorum(len(self.observation.voters))
 
     def _is_declared_node_needed(self, node: Node) -> bool:
-        """Whether a declared cluster cannot spare this node. A ready node goes only while all
-        others are ready, and the cluster can spare it. One that is not ready goes if only one is
-        missing, or was taken down already. A bad version's nodes do not wait for each other, unless
-        every node says no: that may be about just one. If one of them is silent, it is that one.
+        """Whether a declared cluster can't spare this node.
+
+        A ready node can stop only while all the others are ready. An unready node can stop if it's
+        the only one missing, or is already unlocked. A bad version's nodes don't wait for each
+        other, unless every node reports "not ready", which a single node could cause. If one node
+        is unresponsive, it's assumed to be the cause.
         """
         down = [other for other in self.tasks if other not in (*self.healthy, *self.surge_nodes)]
-        others = [other for other in down if other is not node]
+        others_down = [other for other in down if other is not node]
         if node in self.healthy:
-            return bool(others)
+            return bool(others_down)
         if (
-            not (others and self.is_locked(node))
+            not (others_down and self.is_locked(node))
             or len(self.healthy) >= self.observation.desired - 1
         ):
             return False
         if node.report is None and may_be_cluster_wide_unreadiness(self.observation):
             return False
-        are_bad = all(other.task in self.service_of(other).unproven for other in down)
-        is_own = bool(self.healthy) or node.report is None
-        return not (are_bad and is_own and all(map(self.is_locked, others)))
+        are_all_unproven = all(other.task in self.service_of(other).unproven for other in down)
+        is_own_failure = bool(self.healthy) or node.report is None
+        return not (are_all_unproven and is_own_failure and all(map(self.is_locked, others_down)))
 
     # Queries that the other modules share
 
     def count_free_locks(self, service: ServiceTasks) -> int:
-        """How many more of its tasks ECS would protect."""
+        """Count how many more of the service's tasks ECS would protect. The limit is the desired
+        count."""
         own_nodes = (node for node in self.tasks if node.task in service.tasks)
         return service.desired - sum(map(self.is_locked, own_nodes))
 
     def must_stop_as_voter(self, victim: Node) -> bool:
-        """Whether its task must stop while it votes: it is restarted, or it leads a Raft that
-        cannot move leadership, and its successor votes."""
+        """Whether the node's task must stop while it's still a voter.
+
+        This applies if the node is restarted instead of swapped, or if it's a leader that can't
+        transfer leadership and its successor already votes.
+        """
         if not self.managed:
             return True
         if self.surplus or self.is_current(victim):
@@ -359,8 +405,8 @@ class ReplacementPlanner:
         starting = any(
             node.task in service.current and node not in self.live for node in self.tasks
         )
-        in_the_way = victim not in self.healthy and not victim.ready and not starting
-        return in_the_way or not (service.surges or self.list_spares(service))
+        blocks_successor = victim not in self.healthy and not victim.ready and not starting
+        return blocks_successor or not (service.surges or self.list_spares(service))
 
     def is_immovable_leader(self, node: Node) -> bool:
         return node is self.facts.health.leader and not self.facts.capabilities.leadership_transfer
@@ -370,14 +416,14 @@ class ReplacementPlanner:
         return [node for service in self.services for node in self.list_spares(service)]
 
     def list_spares(self, service: ServiceTasks) -> list[Node]:
-        """Return the service's current tasks that could get a vote, a learner first. A bad version
-        has none."""
+        """Return the service's current tasks that could become voters, learners first. A bad
+        version's tasks never qualify."""
         candidates = (
             node
             for node in self.tasks
             if node.task in service.current and service.may_retire and not node.other_cluster
             if node.role is RaftRole.LEARNER or (node.role is RaftRole.NON_MEMBER and node.ready)
-            if service.outdated or node.address in self._chosen
+            if service.outdated or node.address in self._chosen_voters
         )
         return sorted(
             candidates, key=lambda node: (node.role is not RaftRole.LEARNER, node.address)

@@ -16,11 +16,13 @@ Definition = Mapping[str, Any]
 
 
 class OwnSetting(Exception):
-    """The edit touches a setting that is a node's own. The message is its place, never a value."""
+    """The edit changes a node-specific setting. The message is the setting's path, never its
+    value."""
 
 
 def merged(old: Definition, new: Definition, own: Definition) -> dict[str, Any]:
-    """Return ``own`` with the edit from ``old`` to ``new``. Raises ``OwnSetting``."""
+    """Apply the edit from ``old`` to ``new`` to another node's definition, ``own``. Raises
+    ``OwnSetting`` if the edit is node-specific."""
     family = re.compile(rf"(?<![^\W_]){re.escape(new['family'])}(?![^\W_])")
 
     def is_about_first_node(value: Any) -> bool:
@@ -28,38 +30,51 @@ def merged(old: Definition, new: Definition, own: Definition) -> dict[str, Any]:
         is_distinct = not family.search(own["family"])
         return is_distinct and bool(family.search(str(value))) and own["family"] not in str(value)
 
-    def merge(path: tuple[str, ...], before: Any, after: Any, its: Any) -> Any:
-        """Merge one setting. ``None``: it is absent."""
+    def merge(path: tuple[str, ...], before: Any, after: Any, own_value: Any) -> Any:
+        """Merge one setting recursively. ``None`` stands for an absent setting."""
         key = path[-1] if path else ""
-        if _same(key, before, after) or _same(key, its, after):
-            return its
-        olds, news, owns = map(_members, (before, after, its))
+        if _is_equivalent(key, before, after) or _is_equivalent(key, own_value, after):
+            return own_value
+        old_members, new_members, own_members = map(_index_members, (before, after, own_value))
         is_list = isinstance(after or before, list)
-        # An object that only some have, such as a sidecar, is of no use in part.
-        is_divisible = is_list or key == "dockerLabels" or None not in (before, after, its)
-        if is_divisible and olds is not None and news is not None and owns is not None:
+        # An object that only some definitions have, such as a sidecar, is merged whole.
+        is_divisible = is_list or key == "dockerLabels" or None not in (before, after, own_value)
+        if (
+            is_divisible
+            and old_members is not None
+            and new_members is not None
+            and own_members is not None
+        ):
             members = {
-                name: merge((*path, name), olds.get(name), news.get(name), owns.get(name))
-                for name in owns | news
+                name: merge(
+                    (*path, name),
+                    old_members.get(name),
+                    new_members.get(name),
+                    own_members.get(name),
+                )
+                for name in own_members | new_members
             }
-            kept = {name: value for name, value in members.items() if value is not None}
-            return list(kept.values()) if is_list else kept
+            present = {name: value for name, value in members.items() if value is not None}
+            return list(present.values()) if is_list else present
         names_first_node = is_about_first_node(after) and not is_about_first_node(before)
-        if names_first_node or not _same(key, before, its):
-            place = ".".join(path).removeprefix("containerDefinitions.").removesuffix(".value")
-            raise OwnSetting(place)
+        if names_first_node or not _is_equivalent(key, before, own_value):
+            setting_path = (
+                ".".join(path).removeprefix("containerDefinitions.").removesuffix(".value")
+            )
+            raise OwnSetting(setting_path)
         return after
 
     return dict(merge((), old, new, own))
 
 
-def _same(key: str, one: Any, other: Any) -> bool:
-    """Whether two values of a setting mean the same, with what ECS fills in."""
-    return not changes(*({} if value is None else {key: value} for value in (one, other)))
+def _is_equivalent(key: str, first: Any, second: Any) -> bool:
+    """Whether two values of a setting are equal, allowing for the defaults that ECS fills in."""
+    return not changes(*({} if value is None else {key: value} for value in (first, second)))
 
 
-def _members(value: Any) -> dict[str, Any] | None:
-    """Return the members of an object, or of a list of named objects; ``None``: it is neither."""
+def _index_members(value: Any) -> dict[str, Any] | None:
+    """Index an object, or a list of named objects, by name. An absent value has no members, and any
+    other value returns ``None``."""
     if value is None or isinstance(value, Mapping):
         return dict(value or {})
     if isinstance(value, list) and all(isinstance(item, dict) and "name" in item for item in value):

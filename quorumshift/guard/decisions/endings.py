@@ -1,4 +1,4 @@
-"""Decides how a deployment ends once its polls have: rolled back, held, or preempted."""
+"""Decides whether a deployment is rolled back, held or preempted once polling has ended."""
 
 from __future__ import annotations
 
@@ -42,43 +42,50 @@ class Left(Enum):
 def event_after_polls(
     data: DeployState, last: PollState | None
 ) -> FailureDetected | Expiring | Stuck:
-    """Return why the polls have ended. If the guard itself has failed, nothing would judge the new
-    nodes in a hold, so that is rolled back."""
-    own, meaning = data.deployment.id, last.assessment if last and not data.error else None
-    if meaning is None:
+    """Return the event that describes why polling ended. A failure of the guard itself leads to a
+    rollback, because nothing would evaluate the new nodes during a hold."""
+    deployment_id, assessment = (
+        data.deployment.id,
+        last.assessment if last and not data.error else None,
+    )
+    if assessment is None:
         return FailureDetected(
-            own,
+            deployment_id,
             data.error.message if data.error else "the deployment's status was never polled",
             blameless=True,
         )
-    error, why = meaning.error, meaning.cause
+    error, why = assessment.error, assessment.cause
     if error == LOCKS_RUN_OUT:
-        return Expiring(own, why)
+        return Expiring(deployment_id, why)
     if error in (HELD, FROZEN, OVERDUE):
-        return Stuck(own, why, frozen=error == FROZEN, overdue=error == OVERDUE)
-    return FailureDetected(own, why, of_cluster=error in OF_THE_CLUSTER, blameless=not error)
+        return Stuck(deployment_id, why, frozen=error == FROZEN, overdue=error == OVERDUE)
+    return FailureDetected(
+        deployment_id, why, of_cluster=error in OF_THE_CLUSTER, blameless=not error
+    )
 
 
 def end_of_rollback(poll: PollState) -> tuple[Stuck, DeploymentHeld | RollbackFailed] | None:
-    """Return the event and the execution's error if a rollback cannot go on."""
-    meaning = poll.assessment or WAIT
-    own = poll.deployment.id
-    if meaning.decision is not DeploymentDecision.DANGER:
+    """Return the event to record and the error to raise if a rollback can't continue."""
+    assessment = poll.assessment or WAIT
+    deployment_id = poll.deployment.id
+    if assessment.decision is not DeploymentDecision.DANGER:
         return None
     if poll.cache and poll.cache.record.has_nothing_to_undo:
         why = (
             f"{poll.cache.record.message.rstrip('. ')}. The deployment was stopped: "
             f"{NOTHING_TO_UNDO}"
         )
-        return Stuck(own, why), DeploymentHeld(f"Deployment {own} cannot continue: {why}")
-    health = "" if _normalized(poll.health) in _normalized(meaning.cause) else poll.health
-    cause = f"{meaning.cause.rstrip('. ')}. {health}"
-    if meaning.error == HELD:
-        return Stuck(own, meaning.cause), DeploymentHeld(
-            f"The rollback of {own} cannot continue: {cause}"
+        return Stuck(deployment_id, why), DeploymentHeld(
+            f"Deployment {deployment_id} cannot continue: {why}"
         )
-    return Stuck(own, meaning.cause), RollbackFailed(
-        f"the rollback of {own} did not finish: {cause}"
+    health = "" if _normalized(poll.health) in _normalized(assessment.cause) else poll.health
+    cause = f"{assessment.cause.rstrip('. ')}. {health}"
+    if assessment.error == HELD:
+        return Stuck(deployment_id, assessment.cause), DeploymentHeld(
+            f"The rollback of {deployment_id} cannot continue: {cause}"
+        )
+    return Stuck(deployment_id, assessment.cause), RollbackFailed(
+        f"the rollback of {deployment_id} did not finish: {cause}"
     )
 
 
@@ -93,8 +100,11 @@ def has_been_held(data: DeployState) -> bool:
 
 
 def left_without_record(data: DeployState, newest: DeploymentRecord | None) -> Left | None:
-    """Return how an execution whose record is not the newest has left the services. ``None``: it
-    was to follow ECS, and nobody else does, so it must record and end that deployment."""
+    """Return the outcome of a failed execution that doesn't own the newest record.
+
+    ``None`` means that it was meant to track an ECS deployment that no other execution tracks, so
+    it must still record and end that deployment.
+    """
     if data.deployment.id:
         return Left.LOCKED
     return Left.UNTOUCHED if not data.data.get(FOLLOW) or (newest and newest.is_open) else None
@@ -109,7 +119,7 @@ def event_after_failure(data: DeployState) -> FailureDetected:
 
 
 def left_by(record: DeploymentRecord | None, deployment: str) -> Left:
-    """Return how the newest record says that this deployment was left."""
+    """Return a failed deployment's outcome according to the newest record."""
     if record is None or record.id != deployment:
         return Left.LOCKED
     return {RecordStatus.HELD: Left.HELD, RecordStatus.ROLLING_BACK: Left.ROLLING_BACK}.get(
@@ -125,11 +135,11 @@ def last_poll(data: DeployState) -> Mapping[str, Any]:
 
 
 def ways_out_of_hold(data: DeployState, record: DeploymentRecord | None, *, managed: bool) -> str:
-    """Say how the hold of a failed execution ends. The last poll's advice comes first."""
+    """Return advice on ending a failed execution's hold, preferring the last poll's advice."""
     error = get_mapping(get_mapping(data.data, "observation"), "meaning").get("error")
     poll = last_poll(data)
     twins = error == TWINS
-    ways = (
+    advice = (
         record.explain_hold_options(twins=twins)
         if record
         else ways_out(error == FROZEN, twins=twins)
@@ -139,18 +149,19 @@ def ways_out_of_hold(data: DeployState, record: DeploymentRecord | None, *, mana
     )
     if good_version_fails and get_mapping(poll, "memory").get("left") == 0:
         # No task is left for `stop` or `resume` to replace.
-        ways = "deploy a fix with your usual tool"
+        advice = "deploy a fix with your usual tool"
     may_be_fix = record is not None and record.ended_by is EndedBy.NOTHING
-    ways = poll.get("advice" if managed or may_be_fix else "ifHeld") or ways
+    advice = poll.get("advice" if managed or may_be_fix else "ifHeld") or advice
     if good_version_fails:
-        return ways if ways.startswith(LOOK_OUTSIDE) else f"{LOOK_OUTSIDE}. Then {ways}"
-    return ways
+        return advice if advice.startswith(LOOK_OUTSIDE) else f"{LOOK_OUTSIDE}. Then {advice}"
+    return advice
 
 
 def event_to_preempt(
     record: DeploymentRecord, owner: LastExecution, now: float
 ) -> Orphaned | Stopped | None:
-    """Return what gets an open deployment out of another's way; ``None``: it is rolling back."""
+    """Return the event that ends an open deployment so that another can start, or ``None`` if its
+    execution is already rolling it back."""
     if not is_followed_by(record, owner, now):
         return Orphaned(record.id, succeeded=owner.succeeded, preempted=True)
     return Stopped(record.id, preempted=True) if record.status is RecordStatus.RUNNING else None

@@ -15,9 +15,9 @@ from quorumshift.guard.model.record import LAG_SECONDS, DeploymentRecord, Record
 from quorumshift.guard.model.services import primary_by_service, select
 
 
-def start_poll(observation: Observation, last: PollState, limits: GuardSettings) -> PollState:
+def start_poll(observation: Observation, last: PollState, settings: GuardSettings) -> PollState:
     """Return the last poll, updated with the state of the cluster."""
-    memory = node_history.remember_cluster(last, observation)
+    history = node_history.remember_cluster(last, observation)
     return replace(
         last,
         at=observation.at,
@@ -25,41 +25,41 @@ def start_poll(observation: Observation, last: PollState, limits: GuardSettings)
         cluster=observation.facts.observation,
         verdict=observation.facts.verdict,
         health=observation.health,
-        advice=find_urgent_advice(observation, limits),
-        if_held=if_held(observation, limits),
+        advice=find_urgent_advice(observation, settings),
+        if_held=if_held(observation, settings),
         healthy=tuple(sorted(observation.healthy_tasks)),
         aws_error="",
         labels=labels.labels_of(observation, last.labels) if last.deployment.id else {},
         assessment=WAIT,
-        memory=node_history.remember_silence(memory, observation),
+        memory=node_history.remember_silence(history, observation),
     )
 
 
 def collect(observation: Observation, poll: PollState, record: DeploymentRecord) -> PollState:
     """Add the failed tasks, alarms and check results that count against this execution."""
     services = observation.services
-    memory = poll.memory
+    history = poll.memory
     if record.status is RecordStatus.RUNNING:
-        memory = replace(memory, targets={**memory.targets, **record.shown_targets(services)})
-    judged = record.judged_targets(services)
+        history = replace(history, targets={**history.targets, **record.shown_targets(services)})
+    targets = record.judged_targets(services)
     if record.rolls_back:
-        judged = primary_by_service(filter(record.is_back, services))
-        if memory.failed_before is None:  # a deployment that ECS reactivates has its old failures
+        targets = primary_by_service(filter(record.is_back, services))
+        if history.failed_before is None:  # a deployment that ECS reactivates has its old failures
             failed = tuple(task.arn for task in observation.all_tasks if task.failure)
-            memory = replace(memory, failed_before=failed)
+            history = replace(history, failed_before=failed)
     failures = list(poll.failures)
-    for service in select(services, judged):
-        failures += service.failures(judged[service.name].id)
-    counted = {
+    for service in select(services, targets):
+        failures += service.failures(targets[service.name].id)
+    failures_by_task = {
         failure.task: failure
         for failure in failures
         if waits.counts_against(failure, record)
-        and failure.task not in (memory.failed_before or ())
+        and failure.task not in (history.failed_before or ())
     }
     return replace(
         poll,
-        memory=memory,
-        failures=tuple(counted.values())[-MOST_ITEMS:],
+        memory=history,
+        failures=tuple(failures_by_task.values())[-MOST_ITEMS:],
         alarms=tuple(
             alarm
             for alarm in observation.alarms
@@ -73,58 +73,61 @@ def judge(
     observation: Observation,
     poll: PollState,
     record: DeploymentRecord,
-    limits: GuardSettings,
+    settings: GuardSettings,
     gap: float,
 ) -> PollState:
     """Record how the nodes behave, and look for a fault unless one is already known. ``gap`` is
     the number of seconds since the previous observation."""
     if gap >= LAG_SECONDS:
         poll = poll.with_more_time(gap)
-    memory = node_history.remember_loading(poll.memory, observation)
-    memory = baking.remember_hangs(memory, observation, record, limits)
-    memory = _with_downtime(memory, observation, record, limits)
-    awaits = _awaits_version(observation, poll, record, limits)
-    memory = waits.remember_wait(memory, poll.at, awaits=awaits)
-    if memory.inherited is None:
+    history = node_history.remember_loading(poll.memory, observation)
+    history = baking.remember_hangs(history, observation, record, settings)
+    history = _with_downtime(history, observation, record, settings)
+    awaits_version = _awaits_version(observation, poll, record, settings)
+    history = waits.remember_wait(history, poll.at, awaits=awaits_version)
+    if history.inherited is None:
         tasks = (task for service in observation.tasks for task in service.tasks)
-        memory = replace(memory, inherited=tuple(sorted(tasks)))
+        history = replace(history, inherited=tuple(sorted(tasks)))
     if observation.unlock:  # what the operator does to the nodes says nothing about the version
-        memory = replace(memory, progress_at=poll.at, unhealthy_periods={}, elections=())
+        history = replace(history, progress_at=poll.at, unhealthy_periods={}, elections=())
     else:
-        memory = node_history.remember_version(memory, observation, record, gap)
-    if not memory.fault:
-        fault = verdict.find_fault(replace(poll, memory=memory), observation, record, limits)
-        memory = replace(memory, fault=fault, fault_at=poll.at)
-    return replace(poll, memory=memory)
+        history = node_history.remember_version(history, observation, record, gap)
+    if not history.fault:
+        fault = verdict.find_fault(replace(poll, memory=history), observation, record, settings)
+        history = replace(history, fault=fault, fault_at=poll.at)
+    return replace(poll, memory=history)
 
 
 def _with_downtime(
-    memory: PollHistory, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+    history: PollHistory,
+    observation: Observation,
+    record: DeploymentRecord,
+    settings: GuardSettings,
 ) -> PollHistory:
     """Record when an outage began, and whether the version could have caused it. A long outage
     doesn't count toward any node's timeout."""
     now = observation.at
-    if memory.down_since is not None and may_be_cluster_wide_unreadiness(
+    if history.down_since is not None and may_be_cluster_wide_unreadiness(
         observation.facts.observation
     ):
-        return memory  # the nodes weren't ready before this one restarted, so the outage continues
-    since = memory.down_since or now
-    memory = node_history.remember_outage(
-        memory, observation, record, find_static_outage(observation, limits)
+        return history  # the nodes weren't ready before this one restarted, so the outage continues
+    since = history.down_since or now
+    history = node_history.remember_outage(
+        history, observation, record, find_static_outage(observation, settings)
     )
-    if is_down(observation, limits):
-        return replace(memory, down_since=since)
+    if is_down(observation, settings):
+        return replace(history, down_since=since)
     if now - since >= LASTING_SECONDS:
-        memory = replace(memory, progress_at=now)
-    return replace(memory, down_since=None)
+        history = replace(history, progress_at=now)
+    return replace(history, down_since=None)
 
 
 def _awaits_version(
-    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, poll: PollState, record: DeploymentRecord, settings: GuardSettings
 ) -> bool:
     """Whether the current wait counts against the version. A slow rollback is only held, so any
     wait counts, except for capacity."""
     if record.rolls_back:
         return not waits.lacks_capacity(poll, observation)
     new = node_history.new_nodes(observation, record, poll.memory)
-    return waits.awaits_version(poll, observation, record, new, managed=limits.managed)
+    return waits.awaits_version(poll, observation, record, new, managed=settings.managed)

@@ -1,4 +1,4 @@
-"""Finds the gaps in a guard: those of every engine, and those that only it can have."""
+"""Finds gaps in the guard's protection, both those common to all engines and its own."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from quorumshift.guard.decisions.identity import GROWN
 from quorumshift.guard.decisions.node_history import why_locks_run_out
 from quorumshift.guard.model.observation import GuardSettings, Observation
 
-_HELD = "held-"
-_ON_PURPOSE = ", or set cluster.may_scale_to_zero if you can afford to lose the data"
+_HELD_CODE_PREFIX = "held-"
+_SCALE_TO_ZERO_HINT = ", or set cluster.may_scale_to_zero if you can afford to lose the data"
 
 
-def gaps_of(observation: Observation, limits: GuardSettings) -> Iterator[ProtectionGap]:
-    """Yield what one observation shows. An election may look like a gap."""
+def gaps_of(observation: Observation, settings: GuardSettings) -> Iterator[ProtectionGap]:
+    """Yield the protection gaps in one observation. An election may briefly look like a gap."""
     cluster = observation.facts.observation
     if observation.missing:
         yield ProtectionGap(
@@ -33,31 +33,34 @@ def gaps_of(observation: Observation, limits: GuardSettings) -> Iterator[Protect
     yield from gaps_of_growth(observation)
     for gap in find_gaps(cluster, observation.facts.policy) if observation.services else ():
         to_zero = gap.code == "too-few-tasks" and not cluster.desired
-        fix = gap.fix + _ON_PURPOSE if to_zero else gap.fix
-        yield with_advice(replace(gap, fix=fix), what_to_do(observation, limits))
+        fix = gap.fix + _SCALE_TO_ZERO_HINT if to_zero else gap.fix
+        yield with_advice(replace(gap, fix=fix), what_to_do(observation, settings))
 
 
 def gaps_of_growth(observation: Observation) -> Iterator[ProtectionGap]:
-    """Yield the gap of voters that belong to no guarded service."""
+    """Yield a gap if any voters belong to no guarded service."""
     if observation.outsiders:
         cause = f"Voter {and_list(observation.outsiders)} does not belong to a guarded service"
         yield ProtectionGap("unguarded-voters", f"{cause}, so it is not locked", GROWN)
 
 
 def is_hold(gap: ProtectionGap) -> bool:
-    """Whether it only reminds of a hold. The voters are still locked, so that pages nobody."""
-    return gap.code.startswith(_HELD)
+    """Whether the gap is only a reminder of a held deployment. The voters are still locked, so it
+    pages nobody."""
+    return gap.code.startswith(_HELD_CODE_PREFIX)
 
 
 def gaps_of_hold(observation: Observation, limits: GuardSettings) -> Iterator[ProtectionGap]:
-    """Yield a hold, and its locks that run out."""
+    """Yield a gap for a held deployment, and another if its locks are expiring."""
     if not (record := observation.held) or (
         record.frozen and not observation.frozen
-    ):  # that one goes on now
+    ):  # the freeze has ended, so the deployment is about to continue
         return
-    ways = what_to_do(observation, limits)
+    advice = what_to_do(observation, limits)
     expiry = first_expiry(observation.facts.observation)
     cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
-    yield ProtectionGap(f"{_HELD}{record.id}", f"{cause}. {observation.health.rstrip('.')}", ways)
-    if why := why_locks_run_out(observation):  # its code is new each hour, and so is its message
-        yield ProtectionGap(f"locks-run-out-{observation.at // 3600:.0f}", why, ways, expiry)
+    yield ProtectionGap(
+        f"{_HELD_CODE_PREFIX}{record.id}", f"{cause}. {observation.health.rstrip('.')}", advice
+    )
+    if why := why_locks_run_out(observation):  # the code changes hourly, to repeat the alert
+        yield ProtectionGap(f"locks-run-out-{observation.at // 3600:.0f}", why, advice, expiry)

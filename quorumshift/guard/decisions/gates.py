@@ -1,4 +1,5 @@
-"""Finds the rule that holds back all nodes. ``rules`` has their table."""
+"""Finds the *gate*: the rule that holds back all nodes. ``rules`` defines the gates and their
+order."""
 
 from __future__ import annotations
 
@@ -18,12 +19,13 @@ from quorumshift.guard.model.services import find_unfinished_deployments
 
 @dataclass(frozen=True, slots=True)
 class GateContext:
-    """How far a deployment is, in the terms that the gates ask for."""
+    """The facts about a deployment that the gates' conditions use."""
 
     observation: Observation
     poll: PollState
     record: DeploymentRecord | None
-    """Of the deployment that the execution follows, or else of an unfinished one."""
+    """The deployment that the execution tracks or, outside an execution, any unfinished
+    deployment."""
     why_baking: str = ""
 
     @property
@@ -58,16 +60,18 @@ class GateContext:
 
     @property
     def why_not_followed(self) -> str:
-        """Why no execution judges what ECS deploys."""
+        """Why no execution is tracking ECS's deployment yet, or an empty string."""
         if self.record and self.during is not During.IDLE:
             if self.record.status is not RecordStatus.RUNNING:
                 return ""
-            unshown = self.record.targets.keys() - self.poll.memory.targets.keys()
-            return "The deployment is not visible in ECS yet." if unshown else ""
-        is_mixed = find_unfinished_deployments(self.observation.services) or self.nodes_left
+            not_yet_visible = self.record.targets.keys() - self.poll.memory.targets.keys()
+            return "The deployment is not visible in ECS yet." if not_yet_visible else ""
+        has_mixed_versions = (
+            find_unfinished_deployments(self.observation.services) or self.nodes_left
+        )
         return (
             "Waiting for a Step Functions execution to start tracking the deployment."
-            if is_mixed
+            if has_mixed_versions
             else ""
         )
 
@@ -80,10 +84,10 @@ class GateContext:
     @property
     def unchecked(self) -> list[Node]:
         """The healthy new nodes that have not been checked."""
-        memory = self.poll.memory
-        new = node_history.new_nodes(self.observation, self.record, memory) if self.record else ()
+        history = self.poll.memory
+        new = node_history.new_nodes(self.observation, self.record, history) if self.record else ()
         healthy = self.observation.facts.health.healthy
-        return [node for node in new if node in healthy and node.task not in memory.checked]
+        return [node for node in new if node in healthy and node.task not in history.checked]
 
     @property
     def why_no_snapshot(self) -> str:
@@ -98,12 +102,12 @@ class GateContext:
     @property
     def unapproved(self) -> list[ApprovalPoint]:
         """The approvals that are due and missing: one before the first node, and one after it."""
-        wanted = self.record.metadata.approve if self.record else ()
+        required = self.record.metadata.approve if self.record else ()
         due = (TRAFFIC, HANDOVER) if self.poll.memory.checked else (TRAFFIC,)
-        return [pause for pause in due if pause.name in wanted and not self._is_approved(pause)]
+        return [point for point in due if point.name in required and not self._is_approved(point)]
 
-    def _is_approved(self, pause: ApprovalPoint) -> bool:
-        answer = approval_of(self.poll.checks, pause).answer
+    def _is_approved(self, point: ApprovalPoint) -> bool:
+        answer = approval_of(self.poll.checks, point).answer
         return bool(answer and answer.passed)
 
     @property
@@ -113,13 +117,13 @@ class GateContext:
 
 
 def find_gate(
-    observation: Observation, poll: PollState, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, poll: PollState, record: DeploymentRecord, settings: GuardSettings
 ) -> tuple[PollState, Gate | None]:
     """Return the gate that holds an execution's nodes, and the poll with the bake's progress."""
     gates = list(closed_gates(GateContext(observation, poll, record), record.skips))
     if not any(map(stops_bake, gates)):
-        memory, bake = baking.advance(observation, poll, record, limits)
-        poll = replace(poll, memory=memory)
+        history, bake = baking.advance(observation, poll, record, settings)
+        poll = replace(poll, memory=history)
         if bake:
             first, *later = closed_gates(
                 GateContext(observation, poll, record, bake.why), record.skips
@@ -137,27 +141,28 @@ def find_gate(
     return poll, gate
 
 
-def closed_gates(progress: GateContext, skips: Collection[Rule]) -> Iterator[Gate]:
+def closed_gates(context: GateContext, skips: Collection[Rule]) -> Iterator[Gate]:
     """Yield the gates that hold, in the order of the table.
 
     ``checks`` holds even if it is skipped, because its action also notes that a node is done. That
     action then leaves the team's own checks out.
     """
-    during = progress.during
+    during = context.during
     for rule, row in GATES.items():
         is_skipped = rule in skips and rule is not Rule.CHECKS
-        if during in row.during and not is_skipped and row.holds(progress):
-            yield Gate(rule, row.sentence(progress))
+        if during in row.during and not is_skipped and row.holds(context):
+            yield Gate(rule, row.sentence(context))
 
 
 def stops_bake(gate: Gate) -> bool:
-    """Whether a gate comes before the bake, which then neither begins nor ends."""
+    """Whether the gate precedes the ``baking`` rule. A bake can't start or finish while such a gate
+    is closed."""
     order = list(GATES)
     return order.index(gate.rule) < order.index(Rule.BAKING)
 
 
-def approval_to_ask(progress: GateContext) -> ApprovalPoint | None:
+def approval_to_ask(context: GateContext) -> ApprovalPoint | None:
     """Return the first missing approval, unless the operator has been asked for it."""
-    pause = progress.unapproved[0]
-    is_stored = approval_of(progress.poll.checks, pause).question is not None
-    return None if is_stored and pause.name in progress.poll.memory.notified else pause
+    point = context.unapproved[0]
+    is_stored = approval_of(context.poll.checks, point).question is not None
+    return None if is_stored and point.name in context.poll.memory.notified else point

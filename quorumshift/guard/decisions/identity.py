@@ -1,8 +1,8 @@
-"""Tells the guarded cluster from a second or an emptied one that answers in its place.
+"""Distinguishes the guarded cluster from a different or wiped cluster that responds in its place.
 
-Such a cluster looks healthy. Taking it for ours would release the tasks that have the data.
-
-It also tells a member that has lost its task from one that runs in a service which we do not know.
+Such a cluster looks healthy, and mistaking it for ours would release the tasks that have the data.
+This module also distinguishes a member that has lost its task from one that runs in an unguarded
+service.
 """
 
 from __future__ import annotations
@@ -21,72 +21,90 @@ GROWN = (
     "and run `quorumshift install`. If a member is permanently gone, remove it with your server's "
     "admin tool"
 )
-_WHAT_NEXT = (
+_OTHER_CLUSTER_ADVICE = (
     "Do not stop any locked task, because it may hold the original data. If you restored or "
     "rebuilt the cluster intentionally, run `quorumshift resume --accept-cluster`."
 )
 
 
-def identity_of(facts: ClusterAnalysis) -> Identity | None:
-    """Return the identity of a healthy cluster; ``None``: it is not healthy."""
-    cluster = facts.observation
-    healthy = facts.health.healthy
-    whole = facts.known and not cluster.unsupported and len(healthy) >= facts.policy.minimum_voters
-    return identity_by_leader(facts) if whole and not cluster.declared else None
+def identity_of(analysis: ClusterAnalysis) -> Identity | None:
+    """Return the cluster's identity, or ``None`` if the cluster is unhealthy or declared."""
+    cluster = analysis.observation
+    healthy = analysis.health.healthy
+    is_healthy = (
+        analysis.known
+        and not cluster.unsupported
+        and len(healthy) >= analysis.policy.minimum_voters
+    )
+    return identity_by_leader(analysis) if is_healthy and not cluster.declared else None
 
 
-def identity_by_leader(facts: ClusterAnalysis) -> Identity | None:
-    """Return the identity of a cluster, healthy or not; ``None``: no leader answers."""
-    leader = facts.health.leader
+def identity_by_leader(analysis: ClusterAnalysis) -> Identity | None:
+    """Return the identity that the leader reports, even in an unhealthy cluster, or ``None`` if no
+    leader responds."""
+    leader = analysis.health.leader
     if leader is None or (report := leader.report) is None:
         return None
-    members = tuple(sorted(str(node.raft_id) for node in facts.observation.voters))
-    return Identity(report.cluster, members, _log_position(facts, report, report.applied_index))
+    members = tuple(sorted(str(node.raft_id) for node in analysis.observation.voters))
+    return Identity(report.cluster, members, _log_position(analysis, report, report.applied_index))
 
 
 def recognised(
-    facts: ClusterAnalysis, known: Identity, static: Sequence[ServiceTasks]
+    analysis: ClusterAnalysis, expected: Identity, static: Sequence[ServiceTasks]
 ) -> ClusterObservation:
-    """Return the observation. If it is or may be of another cluster, it is unsupported: then
-    nothing is changed, and it fails every health check. ``static``: the services of static
-    members."""
-    cluster = facts.observation
+    """Return the observation, marked as unsupported if it shows twins, another cluster or a static
+    learner.
+
+    An unsupported cluster is never changed, and fails every health check. ``static`` lists the
+    services with static membership.
+    """
+    cluster = analysis.observation
     twins = why_twins(static)
-    why = f"{twins}." if twins else why_another(facts, known) or _why_no_vote(facts, static)
+    why = (
+        f"{twins}."
+        if twins
+        else why_another(analysis, expected) or _explain_static_learner(analysis, static)
+    )
     return replace(cluster, unsupported=(why, *cluster.unsupported)) if why else cluster
 
 
 def outsiders(
-    cluster: ClusterObservation, known: Identity, services: Services, *, managed: bool
+    cluster: ClusterObservation, expected: Identity, services: Services, *, managed: bool
 ) -> tuple[str, ...]:
-    """Return the addresses of the voters that belong to none of the services, if each node has its
-    own. One that does not answer may still be alive: its security group need not admit us."""
+    """Return the addresses of voters outside the guarded services, if each node has its own
+    service. An unresponsive voter may still be alive, because its security group may block the
+    guard."""
     if len(services) == 1 or cluster.membership_unknown or cluster.declared:
         return ()
-    others = [node for node in cluster.voters if not (node.task or node.stopping)]
+    without_task = [node for node in cluster.voters if not (node.task or node.stopping)]
     if not managed:
-        return tuple(node.address for node in others if len(cluster.voters) > len(services))
-    ran = {task.address for service in services for task in service.tasks if task.started}
+        return tuple(node.address for node in without_task if len(cluster.voters) > len(services))
+    task_addresses = {
+        task.address for service in services for task in service.tasks if task.started
+    }
 
     def was_ours(node: Node) -> bool:
-        """On EC2 a task that has stopped may have no address."""
-        return node.raft_id in known.members or bool({node.address.split()[0], ""} & ran)
+        """Whether the voter may have run in our services. A stopped EC2 task can lack an address."""
+        return node.raft_id in expected.members or bool(
+            {node.address.split()[0], ""} & task_addresses
+        )
 
-    return tuple(node.address for node in others if node.report or not was_ours(node))
+    return tuple(node.address for node in without_task if node.report or not was_ours(node))
 
 
 def sparing(cluster: ClusterObservation, outside: Sequence[str]) -> ClusterObservation:
-    """Return the observation by which no member changes while some voters are ``outside``."""
+    """Mark the cluster's state as unknown if any voters are ``outside`` the guarded services, so
+    that no membership change is made."""
     if not outside:
         return cluster
     why = f"Voter {and_list(outside)} does not belong to a guarded service. Next: {GROWN}."
     return replace(cluster, unknown=(why, *cluster.unknown))
 
 
-def _why_no_vote(facts: ClusterAnalysis, static: Sequence[ServiceTasks]) -> str:
-    """Say which static node is a learner; empty: none is. Nobody promotes a static member, so its
-    restart would be waited for in vain."""
-    for node in facts.observation.nodes:
+def _explain_static_learner(analysis: ClusterAnalysis, static: Sequence[ServiceTasks]) -> str:
+    """Describe a static node that is a learner, or return an empty string. Nothing promotes a
+    static member, so the guard would wait forever for it to vote after a restart."""
+    for node in analysis.observation.nodes:
         if node.role is RaftRole.LEARNER and node.report and node.report.learns:
             for name in (service.name for service in static if node.task in service.tasks):
                 return (
@@ -97,28 +115,31 @@ def _why_no_vote(facts: ClusterAnalysis, static: Sequence[ServiceTasks]) -> str:
     return ""
 
 
-def why_another(facts: ClusterAnalysis, known: Identity) -> str:
-    """Say why the cluster that answers is not the known one; empty: it may be."""
-    leader = facts.health.leader
-    if not (known.members and leader and leader.report) or facts.observation.declared:
+def why_another(analysis: ClusterAnalysis, expected: Identity) -> str:
+    """Return the evidence that the responding cluster isn't the expected one, or an empty
+    string."""
+    leader = analysis.health.leader
+    if not (expected.members and leader and leader.report) or analysis.observation.declared:
         return ""
     report = leader.report
-    members = {node.raft_id for node in facts.observation.voters}
-    has_id = bool(known.cluster and report.cluster)
-    if has_id and report.cluster != known.cluster:
-        why = f"the cluster ID is {report.cluster} instead of {known.cluster}"
-    elif not has_id and members.isdisjoint(known.members):
+    members = {node.raft_id for node in analysis.observation.voters}
+    has_id = bool(expected.cluster and report.cluster)
+    if has_id and report.cluster != expected.cluster:
+        why = f"the cluster ID is {report.cluster} instead of {expected.cluster}"
+    elif not has_id and members.isdisjoint(expected.members):
         why = "the two clusters have no members in common"
-    elif (0, 0) < _log_position(facts, report, report.last_index) < known.log:  # 0: not reported
+    elif (
+        (0, 0) < _log_position(analysis, report, report.last_index) < expected.log
+    ):  # 0: not reported
         why = "its log is shorter than before, so it is either a second cluster or has been wiped"
     else:
         return ""
     return (
         f"The cluster led by {leader.address} is not the one that the guard was protecting: "
-        f"{why}. {_WHAT_NEXT}"
+        f"{why}. {_OTHER_CLUSTER_ADVICE}"
     )
 
 
-def _log_position(facts: ClusterAnalysis, report: MemberStatus, index: int) -> tuple[int, ...]:
+def _log_position(analysis: ClusterAnalysis, report: MemberStatus, index: int) -> tuple[int, ...]:
     """Return a position in the log that can be compared across terms."""
-    return (report.term if facts.capabilities.index_restarts_each_term else 0, index)
+    return (report.term if analysis.capabilities.index_restarts_each_term else 0, index)

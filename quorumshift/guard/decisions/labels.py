@@ -1,4 +1,5 @@
-"""Says what each node is called and runs, how far its replacement is, and what ECS says of it."""
+"""Builds the display details of each node: its name, revision, replacement status and ECS
+events."""
 
 from __future__ import annotations
 
@@ -19,53 +20,56 @@ from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.poll_state import Label, PollState
 from quorumshift.guard.model.record import DeploymentRecord
 
-_OBSTACLES = ("unable to", "failed", "unhealthy", "could not")
-"""Words of the events with which ECS says why a service lacks a task."""
-_OUR_LOCK = "under protection"
-_IN_OTHERS_WORDS = ("AlarmRang", "CheckFailed")
+_FAILURE_PHRASES = ("unable to", "failed", "unhealthy", "could not")
+"""Phrases in the ECS events that explain why a service is missing a task."""
+_LOCK_PHRASE = "under protection"
+_ERRORS_WITH_QUOTED_TEXT = ("AlarmRang", "CheckFailed")
 
 
 def labels_of(observation: Observation, before: Mapping[str, Label]) -> dict[str, Label]:
-    """Return the label of each node by its address, and of each failed task by its ARN.
-    ``before``: those of the last poll. A member whose task has ended keeps its label."""
-    of_task = _labels_of_tasks(observation)
+    """Return the label of each node by address, and of each failed task by ARN. A member whose task
+    has ended keeps its label from ``before``, the last poll's labels."""
+    labels_by_task = _label_tasks(observation)
     nodes = observation.nodes
-    homes = {
+    service_by_task = {
         task: task_label.name
-        for task, task_label in of_task.items()
+        for task, task_label in labels_by_task.items()
         if task_label.name != task_label.task
     }
-    names = stable_names({node.address: node.task for node in nodes}, homes)
-    ran = {task.address: task.arn for task in observation.all_tasks if task.address}
+    names = stable_names({node.address: node.task for node in nodes}, service_by_task)
+    task_by_address = {task.address: task.arn for task in observation.all_tasks if task.address}
     labels = {}
     for node in nodes:
-        if label := of_task.get(str(node.task)):
+        if label := labels_by_task.get(str(node.task)):
             labels[node.address] = replace(label, name=names[node.address])
-        elif label := before.get(node.address) or of_task.get(ran.get(node.address, "")):
+        elif label := before.get(node.address) or labels_by_task.get(
+            task_by_address.get(node.address, "")
+        ):
             labels[node.address] = label
     failed = (task.arn for task in observation.all_tasks if task.failure)
     return (
-        labels | _labels_of_absent(observation, labels) | {task: of_task[task] for task in failed}
+        labels
+        | _label_absent_voters(observation, labels)
+        | {task: labels_by_task[task] for task in failed}
     )
 
 
 def names_of(labels: Mapping[str, Label]) -> dict[str, str]:
-    """Return only the names."""
     return {key: label.name for key, label in labels.items()}
 
 
-def _labels_of_tasks(observation: Observation) -> dict[str, Label]:
+def _label_tasks(observation: Observation) -> dict[str, Label]:
     """Return the label of each task, by its ARN."""
     ids = short_ids({task.arn for task in observation.all_tasks})
     suspects = observation.record.suspects if observation.record else ()
-    own = {
+    single_node_services = {
         service.name
         for service in observation.tasks
         if service.desired <= 1 < len(observation.tasks)
     }
     return {
         task.arn: Label(
-            name=service.name if service.name in own else ids[task.arn],
+            name=service.name if service.name in single_node_services else ids[task.arn],
             task=ids[task.arn],
             revision=arn_suffix(task.version.revision),
             new=task.version.deployment in suspects,
@@ -75,58 +79,72 @@ def _labels_of_tasks(observation: Observation) -> dict[str, Label]:
     }
 
 
-def _labels_of_absent(observation: Observation, labels: Mapping[str, Label]) -> dict[str, Label]:
+def _label_absent_voters(observation: Observation, labels: Mapping[str, Label]) -> dict[str, Label]:
     """Return labels for the voters that have none, where their service can be inferred."""
     voters = observation.facts.observation.voters
     absent = [node.address for node in voters if node.address not in labels]
     voting = {labels[node.address].node for node in voters if node.address in labels}
-    others = [service.name for service in observation.services if service.name not in voting]
-    homes = services_of_absent(absent, others) if len(observation.services) > 1 else {}
-    return {member: Label(service) for member, service in homes.items()}
+    services_without_voter = [
+        service.name for service in observation.services if service.name not in voting
+    ]
+    service_by_member = (
+        services_of_absent(absent, services_without_voter) if len(observation.services) > 1 else {}
+    )
+    return {member: Label(service) for member, service in service_by_member.items()}
 
 
 def blamed(poll: PollState) -> list[str]:
     """Return the nodes whose new tasks have stopped, or have been unhealthy."""
     tasks = {*poll.memory.unhealthy_periods, *poll.memory.missed}
-    unwell = (
+    unhealthy = (
         node.address for node in (poll.cluster.nodes if poll.cluster else ()) if node.task in tasks
     )
-    keys = (*(failure.task for failure in poll.failures), *unwell)
+    keys = (*(failure.task for failure in poll.failures), *unhealthy)
     return [*dict.fromkeys(poll.labels[key].node for key in keys if key in poll.labels)]
 
 
 def stages(
     observation: Observation, record: DeploymentRecord, poll: PollState, baking: str
 ) -> tuple[DeploymentStage, ...]:
-    """Return a stage for each node, in the order of their turns. ``baking``: that task, if any."""
-    of_task = _labels_of_tasks(observation)
-    per_node = len(observation.tasks) > 1 and all(
+    """Return a progress stage for each node: finished nodes, then failed and started ones, then
+    those still to come. Placeholders fill the list up to the desired count. ``baking`` is the
+    baking task's ARN, if any."""
+    labels_by_task = _label_tasks(observation)
+    has_service_per_node = len(observation.tasks) > 1 and all(
         service.desired <= 1 for service in observation.tasks
     )
     targets = observation.tasks_in(record.targets)
 
     def name(task: str) -> str:
-        return of_task[task].name if task in of_task else short_ids({task})[task]
+        return labels_by_task[task].name if task in labels_by_task else short_ids({task})[task]
 
     done = [*dict.fromkeys(name(task) for task in poll.memory.checked if task != baking)]
-    shown = [service for service in targets if service.name in poll.memory.targets]
-    begun = [service.name for service in shown if not service.outdated] if per_node else []
-    begun += sorted(name(task) for service in shown for task in service.current)
+    visible_services = [service for service in targets if service.name in poll.memory.targets]
+    begun = (
+        [service.name for service in visible_services if not service.outdated]
+        if has_service_per_node
+        else []
+    )
+    begun += sorted(name(task) for service in visible_services for task in service.current)
     failed = blamed(poll) if poll.memory.fault else []
-    head = [*dict.fromkeys((*done, *(failed if per_node else failed[-1:]), *begun))]
+    reached = [*dict.fromkeys((*done, *(failed if has_service_per_node else failed[-1:]), *begun))]
     due = [
         poll.labels[due_node.address].node
         for due_node in poll.due
         if due_node.address in poll.labels
     ]
-    rest = [*dict.fromkeys((*due, *(service.name for service in targets if per_node)))]
-    rest = [node for node in rest if node not in head]
+    upcoming = [
+        *dict.fromkeys((*due, *(service.name for service in targets if has_service_per_node)))
+    ]
+    upcoming = [node for node in upcoming if node not in reached]
     total = sum(service.desired for service in targets)
-    names = [*head, *rest[max(0, len(head) + len(rest) - total) :]][: max(total, len(done))]
+    names = [*reached, *upcoming[max(0, len(reached) + len(upcoming) - total) :]][
+        : max(total, len(done))
+    ]
     next_node = next((node for node in names if node not in done), None)
 
     def status(node: str) -> StageStatus:
-        if node in (failed or ([next_node] if poll.memory.fault and next_node in head else [])):
+        if node in (failed or ([next_node] if poll.memory.fault and next_node in reached else [])):
             return StageStatus.FAILED
         if node in done:
             return StageStatus.DONE
@@ -144,15 +162,16 @@ def stages(
 
 
 def in_names(poll: PollState, observation: Observation) -> PollState:
-    """Return a poll whose sentences name the nodes, with ECS's reason for a wait."""
-    of_task = _labels_of_tasks(
+    """Replace addresses with node names in the poll's messages, and add any ECS event that explains
+    the wait."""
+    labels_by_task = _label_tasks(
         observation
     )  # a declared node that is stopping is no node, and has no label
-    ran = {task.address: of_task[task.arn] for task in observation.all_tasks}
-    names = names_of(ran | dict(poll.labels))
+    labels_by_address = {task.address: labels_by_task[task.arn] for task in observation.all_tasks}
+    names = names_of(labels_by_address | dict(poll.labels))
 
     def naming(assessment: DeploymentAssessment) -> DeploymentAssessment:
-        if assessment.error in _IN_OTHERS_WORDS or not assessment.cause:
+        if assessment.error in _ERRORS_WITH_QUOTED_TEXT or not assessment.cause:
             return assessment
         cause = replace_addresses_with_names(assessment.cause, names)
         nodes = blamed(poll) if len(observation.services) > 1 else []
@@ -161,7 +180,7 @@ def in_names(poll: PollState, observation: Observation) -> PollState:
         return replace(assessment, cause=cause)
 
     fault = poll.memory.fault
-    obstacle = _obstacle(observation)
+    obstacle = _find_blocking_event(observation)
     waits_for = replace_addresses_with_names(poll.waits_for, names)
     return replace(
         poll,
@@ -177,14 +196,18 @@ def in_names(poll: PollState, observation: Observation) -> PollState:
     )
 
 
-def _obstacle(observation: Observation) -> str:
-    """Return the newest event of a service that lacks a task, if it says why; else empty."""
+def _find_blocking_event(observation: Observation) -> str:
+    """Return a service's newest ECS event if it explains a missing task, or an empty string."""
     for service, tasks in zip(observation.services, observation.tasks, strict=True):
-        lacks = not tasks.current and (tasks.surges or len(tasks.tasks) < tasks.desired)
-        if lacks and service.events:
+        is_missing_task = not tasks.current and (tasks.surges or len(tasks.tasks) < tasks.desired)
+        if is_missing_task and service.events:
             event = service.events[0]
             text = str(event["message"])
             is_recent = event["createdAt"].timestamp() >= service.primary.at
-            if is_recent and _OUR_LOCK not in text and any(words in text for words in _OBSTACLES):
+            if (
+                is_recent
+                and _LOCK_PHRASE not in text
+                and any(phrase in text for phrase in _FAILURE_PHRASES)
+            ):
                 return text
     return ""

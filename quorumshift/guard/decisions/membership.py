@@ -1,8 +1,11 @@
 """Plans the membership changes of a cluster with managed membership.
 
-Where the Raft promotes new nodes by itself, nobody can hold back or undo a vote. ECS's percentages
-limit the new voters, a gate holds back only the old member's removal, and a dead member is removed
-first of all: a version that keeps crashing would add one after the other.
+``victim`` is the node to replace now, a *spare* is a new task that could become a voter, and a
+*gate* is a rule that holds all nodes. A *swap* gives a spare a vote and then removes the victim.
+
+If the server promotes new nodes automatically, the guard can't delay or undo a promotion. ECS's
+deployment percentages limit the number of new voters, and a gate delays only the old member's
+removal. Dead members are removed first, because a crashing version would keep adding more.
 """
 
 from __future__ import annotations
@@ -30,13 +33,14 @@ from quorumshift.guard.model.moves import Move
 
 
 def plan_urgent_change(planner: ReplacementPlanner) -> Step | None:
-    """Move the votes of a majority that AWS is stopping. No gate holds this back, and no lock:
-    the tasks end within two minutes."""
+    """Return the step that moves votes away from a majority that AWS is stopping. It waits for no
+    gate or lock, because the tasks end within two minutes."""
     return urgent_step(planner.facts, planner.list_all_spares()) if planner.managed else None
 
 
 def plan_dead_voter_removal(planner: ReplacementPlanner) -> Step | None:
-    """Remove a voter whose task has stopped."""
+    """Return the step that removes a voter whose task has stopped, if the server promotes
+    automatically."""
     for node in planner.observation.voters if planner.automatic else ():
         if not node.task and node is not planner.facts.leader:
             return build_step(StepKind.REMOVE, node, "The member's task has stopped.")
@@ -44,7 +48,8 @@ def plan_dead_voter_removal(planner: ReplacementPlanner) -> Step | None:
 
 
 def plan_automatic_change(planner: ReplacementPlanner, victim: Node | None) -> Move | None:
-    """Remove the voter that is one too many, or else let a new task join."""
+    """Plan the next change for a server that promotes automatically: remove the surplus or
+    unhealthy victim, drain an unlocked voter while a gate is closed, or let a spare join."""
     spares = planner.list_all_spares()
     if victim and (planner.surplus or (spares and victim not in planner.healthy)):
         return _plan_removal(planner, victim)
@@ -52,10 +57,12 @@ def plan_automatic_change(planner: ReplacementPlanner, victim: Node | None) -> M
         unlocked = (node for node in planner.live if not planner.is_locked(node))
         if draining := next(filter(None, map(plan_drain, unlocked)), None):
             return as_move(draining)
-    guarded = sum(map(planner.is_locked, planner.healthy)) >= quorum(
+    locks_cover_larger_quorum = sum(map(planner.is_locked, planner.healthy)) >= quorum(
         len(planner.observation.voters) + 1
     )
-    for node in spares if guarded or planner.unlocked or _is_growing(planner) else ():
+    for node in (
+        spares if locks_cover_larger_quorum or planner.unlocked or _is_growing(planner) else ()
+    ):
         service = planner.service_of(node)
         needed = planner.short and planner.count_voters(service) < service.desired
         if needed or (victim and planner.service_of(victim) is service):
@@ -70,15 +77,15 @@ def plan_automatic_change(planner: ReplacementPlanner, victim: Node | None) -> M
 
 
 def _is_growing(planner: ReplacementPlanner) -> bool:
-    """Whether the cluster has one voter, and no outdated task. A single voter is no quorum of
-    two, however it is locked."""
+    """Whether the cluster has one voter and no outdated task. It must be allowed to grow, even
+    though one locked voter can never be a quorum of two."""
     return len(planner.observation.voters) == 1 and not any(
         service.outdated for service in planner.services
     )
 
 
 def _plan_removal(planner: ReplacementPlanner, node: Node) -> Move | None:
-    """Remove a member. If it leads, move leadership first, or else stop its task."""
+    """Plan a member's removal. A leader first transfers leadership, or is stopped if it can't."""
     if planner.is_immovable_leader(node):
         return plan_stop(planner, node)
     why = (
@@ -88,7 +95,8 @@ def _plan_removal(planner: ReplacementPlanner, node: Node) -> Move | None:
 
 
 def plan_explicit_change(planner: ReplacementPlanner, victim: Node | None) -> Move | None:
-    """Follow the planner to the voters that are wanted now; ``None``: they vote."""
+    """Ask the handover planner for the next step towards the wanted voters, for a server whose
+    members the guard promotes. Return ``None`` if there's nothing to change or wait for."""
     goal = _choose_goal(planner, victim)
     members = [node for node in planner.observation.nodes if node.role is not RaftRole.NON_MEMBER]
     if (
@@ -97,32 +105,47 @@ def plan_explicit_change(planner: ReplacementPlanner, victim: Node | None) -> Mo
         == {node.address for node in members}
     ):
         return Move(explain_wait(planner)) if planner.surplus else None
-    # The locks are decided above, so the planner gets them as given, and changes only members.
+    # ``node_locks`` handles the locks. Present them as in place, so that only members change.
     nodes = (
         replace(node, colour=Colour.BLUE, locked_until=math.inf, foreign_until=math.inf)
         if node.task and (node.role is RaftRole.VOTER or node.address in goal)
         else replace(node, locked_until=None, foreign_until=None)
         for node in planner.observation.nodes
     )
-    given = replace(
+    observation_with_locks = replace(
         planner.observation,
         nodes=tuple(nodes),
         desired=max(len(planner.observation.nodes), planner.wanted),
         wanted_voters=max(planner.wanted, len(goal)),
     )
-    planned = plan(given, Goal(frozenset(goal)), planner.facts.capabilities, planner.facts.policy)
-    step = planned.step
-    votes = step and (step.kind is StepKind.PROMOTE or planned.admits_voter)
-    if step and votes and (first := as_move(_plan_before_promotion(planner, step.address, goal))):
-        return first
-    return None if planned.decision is PlanDecision.DONE else Move(planned.sentence, step)
+    handover_plan = plan(
+        observation_with_locks,
+        Goal(frozenset(goal)),
+        planner.facts.capabilities,
+        planner.facts.policy,
+    )
+    step = handover_plan.step
+    adds_voter = step and (step.kind is StepKind.PROMOTE or handover_plan.admits_voter)
+    if (
+        step
+        and adds_voter
+        and (preparation := as_move(_plan_before_promotion(planner, step.address, goal)))
+    ):
+        return preparation
+    return (
+        None if handover_plan.decision is PlanDecision.DONE else Move(handover_plan.sentence, step)
+    )
 
 
 def _plan_before_promotion(
     planner: ReplacementPlanner, address: str, goal: Sequence[str]
 ) -> Step | None:
-    """Return the step that keeps the locked voters a quorum when this node gets a vote. The
-    planner takes every voter for locked, so it may promote beside one that is down."""
+    """Return the lock or removal that must precede a promotion, so that the locked voters remain a
+    quorum.
+
+    The handover planner assumes that every voter is locked, so it may promote while a voter is
+    down.
+    """
     node = planner.facts.nodes[address]
     if planner.is_locked(node) or node.task in planner.unlocked:
         return None
@@ -132,28 +155,28 @@ def _plan_before_promotion(
         )
     if sum(map(planner.is_locked, planner.healthy)) >= quorum(len(planner.observation.voters) + 1):
         return None
-    for down in planner.observation.voters:
-        if down.address not in goal and down not in (*planner.healthy, planner.facts.leader):
+    for voter in planner.observation.voters:
+        if voter.address not in goal and voter not in (*planner.healthy, planner.facts.leader):
             why = f"The node is unhealthy, and {address} is replacing it."
-            return build_step(StepKind.REMOVE, down, why)
+            return build_step(StepKind.REMOVE, voter, why)
     return None
 
 
 def _choose_goal(planner: ReplacementPlanner, victim: Node | None) -> list[str]:
     """Return the addresses that should vote after this swap or repair. It adds one node at
     most, so that no more than one voter lacks a lock."""
-    keep = list(planner.live)
+    voters = list(planner.live)
     if planner.surplus:
-        keep = [node for node in keep if node is not (victim or _choose_surplus_voter(planner))]
+        voters = [node for node in voters if node is not (victim or _choose_surplus_voter(planner))]
     elif planner.short:
-        short = (
+        short_services = (
             service
             for service in planner.services
             if planner.count_voters(service) < service.desired
         )
         spares = [
             node
-            for service in short
+            for service in short_services
             for node in planner.list_spares(service)
             if not _would_end_old_quorum(planner, node)
         ]
@@ -166,33 +189,37 @@ def _choose_goal(planner: ReplacementPlanner, victim: Node | None) -> list[str]:
                 zones[node.zone],
             )
         )
-        keep = [*_list_voters_except_hung(planner), spares[0]] if spares else keep
+        voters = [*_list_voters_except_hung(planner), spares[0]] if spares else voters
     elif victim and (spares := planner.list_spares(planner.service_of(victim))):
 
-        def crowds(node: Node) -> bool:
+        def adds_instance_sharing(node: Node) -> bool:
             return planner.count_instance_peers(node) > (node.instance == victim.instance)
 
         spare = min(
             spares,
             key=lambda node: (
                 node not in planner.learners,
-                crowds(node),
+                adds_instance_sharing(node),
                 node.zone != victim.zone,
             ),
         )
-        stays = planner.is_immovable_leader(victim)  # it is stopped once its successor votes
-        keep = [
+        victim_stays = planner.is_immovable_leader(victim)  # it is stopped once its successor votes
+        voters = [
             spare,
-            *(node for node in _list_voters_except_hung(planner) if stays or node is not victim),
+            *(
+                node
+                for node in _list_voters_except_hung(planner)
+                if victim_stays or node is not victim
+            ),
         ]
-    return [node.address for node in keep]
+    return [node.address for node in voters]
 
 
 def _list_voters_except_hung(planner: ReplacementPlanner) -> list[Node]:
-    """Return the voters that stay when one is admitted. etcd admits nobody beside a voter that
-    does not answer, or is cut off."""
+    """Return the voters to keep when a member is admitted, omitting replaceable ones that know no
+    leader. etcd admits no member while a voter is unresponsive or cut off."""
 
-    def goes(node: Node) -> bool:
+    def is_removable(node: Node) -> bool:
         free = not planner.gate or node.task in {
             *planner.service_of(node).unproven,
             *planner.gate.exempt,
@@ -203,19 +230,22 @@ def _list_voters_except_hung(planner: ReplacementPlanner) -> list[Node]:
             and not has_external_protection(node, planner.observation.at)
         )
 
-    return [node for node in planner.live if node.knows_leader or not goes(node)]
+    return [node for node in planner.live if node.knows_leader or not is_removable(node)]
 
 
 def _would_end_old_quorum(planner: ReplacementPlanner, spare: Node) -> bool:
-    """Whether its vote would take from the old version the quorum that it has by itself."""
-    old = sum(node.task not in planner.proving for node in planner.live)
-    second = spare.task in planner.proving and old < len(planner.live)
-    return second and quorum(len(planner.live)) <= old < quorum(len(planner.live) + 1)
+    """Whether promoting a further unbaked node would leave the old version without its own
+    quorum."""
+    old_voters = sum(node.task not in planner.proving for node in planner.live)
+    has_unbaked_peer = spare.task in planner.proving and old_voters < len(planner.live)
+    return has_unbaked_peer and quorum(len(planner.live)) <= old_voters < quorum(
+        len(planner.live) + 1
+    )
 
 
 def _choose_surplus_voter(planner: ReplacementPlanner) -> Node | None:
-    """Return the voter whose removal undoes a swap that a rule holds. ``None``: a new voter is
-    still catching up."""
+    """Choose the voter to remove in order to undo a blocked swap. Return ``None`` while a new voter
+    is still catching up."""
     if not (planner.gate and RULES[planner.gate.rule].undoes_swap) and planner.awaits_successor():
         return None
     return min(

@@ -1,4 +1,8 @@
-"""Records how the nodes behave from poll to poll, for ``verdict`` to evaluate."""
+"""Records how the nodes behave from poll to poll, for ``verdict`` to evaluate.
+
+Each ``remember_`` function returns an updated ``PollHistory``. An *unproven* task comes from a
+deployment that didn't finish. A node's ``report`` is ``None`` if it didn't respond.
+"""
 
 from __future__ import annotations
 
@@ -28,105 +32,115 @@ from quorumshift.guard.model.poll_state import (
 )
 from quorumshift.guard.model.record import DeploymentRecord
 
-_FORGOTTEN_SECONDS = 300.0
+_EVIDENCE_EXPIRY_SECONDS = 300.0
 """After this time an election, or a moment in which a node was unhealthy, no longer counts."""
 _TRANSFER_SECONDS = 10.0
-"""For so long a transfer of leadership explains a new term."""
-_LONGEST_GAP = 10.0
-"""The most seconds that one observation stands for."""
+"""How long after a leadership transfer a new term isn't counted as an election."""
+_MAX_SECONDS_PER_OBSERVATION = 10.0
+"""The most that one observation adds to a node's unhealthy time."""
 
 
 def new_nodes(
-    observation: Observation, record: DeploymentRecord, memory: PollHistory
+    observation: Observation, record: DeploymentRecord, history: PollHistory
 ) -> tuple[Node, ...]:
-    """Return the nodes of the new version. Until ECS shows a deployment, all its service's tasks
-    look current."""
-    names = record.targets.keys() & memory.targets.keys()
+    """Return the nodes that run the new version. A service counts only once ECS shows its
+    deployment, because until then its old tasks look current."""
+    names = record.targets.keys() & history.targets.keys()
     tasks = {task for service in observation.tasks_in(names) for task in service.current}
     return tuple(observation.nodes_of(tasks))
 
 
 def restored_nodes(
-    observation: Observation, record: DeploymentRecord, memory: PollHistory
+    observation: Observation, record: DeploymentRecord, history: PollHistory
 ) -> tuple[Node, ...]:
-    """Return the nodes that have started for a rollback. ECS's own keeps the old tasks."""
+    """Return the nodes that were started for a rollback, excluding the old tasks that ECS's
+    built-in rollback keeps."""
     tasks = {
         task.arn
         for service in observation.services
         if record.is_back(service)
         for task in service.current
         if service.primary.id != record.good(service.name).deployment
-        or task.created >= min(record.since, memory.began)
+        or task.created >= min(record.since, history.began)
     }
     return tuple(observation.nodes_of(tasks))
 
 
 def started_nodes(
-    observation: Observation, record: DeploymentRecord, memory: PollHistory
+    observation: Observation, record: DeploymentRecord, history: PollHistory
 ) -> tuple[Node, ...]:
-    """Return the nodes that have started for this execution, in whichever direction it goes."""
+    """Return the nodes that were started for this deployment or, if it's rolling back, for the
+    rollback."""
     find = restored_nodes if record.rolls_back else new_nodes
-    return find(observation, record, memory)
+    return find(observation, record, history)
 
 
 def remember_cluster(last: PollState, observation: Observation) -> PollHistory:
-    """Add to the memory who is healthy, who leads, and how many tasks are outdated. A task of an
-    unfinished deployment may be what unsettles the cluster, so then only the others count."""
-    facts = observation.facts
+    """Record the healthy voters, the leader, the number of outdated tasks, and when each ongoing
+    problem began. Unproven tasks don't count towards stability, because they may be what disturbs
+    the cluster."""
+    analysis = observation.facts
     now = observation.at
     record = observation.record
-    marked = record.mark_tasks(observation.tasks, observation.services) if record else ()
-    unproven = {task for service in marked for task in service.unproven}
+    services = record.mark_tasks(observation.tasks, observation.services) if record else ()
+    unproven = {task for service in services for task in service.unproven}
     healthy = observation.healthy_tasks
-    memory = _remember_voters(last.memory, observation, healthy, unproven)
-    if (left := len(observation.outdated)) != memory.left:
-        memory = replace(memory, left=left, progress_at=now, elections=())
-    memory = _remember_leader(memory, last, observation, healthy, unproven)
-    since = (memory.unsupported_since or now) if facts.observation.unsupported else None
-    short = (memory.short_since or now) if why_locks_run_out(observation) else None
-    copies = _sole_copies(memory, facts)
-    none_ready = (memory.none_ready_since or now) if has_no_ready_node(facts) else None
+    history = _remember_voters(last.memory, observation, healthy, unproven)
+    if (outdated_count := len(observation.outdated)) != history.left:
+        history = replace(history, left=outdated_count, progress_at=now, elections=())
+    history = _remember_leader(history, last, observation, healthy, unproven)
+    unsupported_since = (
+        (history.unsupported_since or now) if analysis.observation.unsupported else None
+    )
+    locks_expiring_since = (history.short_since or now) if why_locks_run_out(observation) else None
+    copies = _find_sole_copies(history, analysis)
+    none_ready_since = (history.none_ready_since or now) if has_no_ready_node(analysis) else None
     return replace(
-        memory,
-        unsupported_since=since,
-        short_since=short,
+        history,
+        unsupported_since=unsupported_since,
+        short_since=locks_expiring_since,
         sole_copies=copies,
-        data_places=_expected_places(memory, observation),
-        none_ready_since=none_ready,
+        data_places=_find_expected_data_places(history, observation),
+        none_ready_since=none_ready_since,
     )
 
 
-def remember_silence(memory: PollHistory, observation: Observation) -> PollHistory:
-    """Add since when each task has not answered. One that is silent from the first observation on
-    gets only the time in which the cluster must stabilise."""
-    before = memory.silent_since
+def remember_silence(history: PollHistory, observation: Observation) -> PollHistory:
+    """Record when each unresponsive task stopped responding. A task that's silent from the first
+    observation gets time 0, so its only grace period is the stabilisation wait."""
+    previous = history.silent_since
     nodes = observation.nodes
     silent = (node.task for node in nodes if node.task and not node.report)
-    since = {task: 0.0 if before is None else before.get(task, observation.at) for task in silent}
-    return replace(memory, silent_since=since)
+    since = {
+        task: 0.0 if previous is None else previous.get(task, observation.at) for task in silent
+    }
+    return replace(history, silent_since=since)
 
 
 def _remember_voters(
-    memory: PollHistory, observation: Observation, healthy: set[str], unproven: set[str]
+    history: PollHistory, observation: Observation, healthy: set[str], unproven: set[str]
 ) -> PollHistory:
-    """Add which proven tasks are healthy voters, and since when that has not changed."""
+    """Record the healthy, proven voters, and when that set last changed. A reply that's missed for
+    a single observation doesn't reset that time."""
     cluster = observation.facts.observation
     now = observation.at
     voters = tuple(sorted(healthy - unproven))
     is_down = not (healthy or unproven or may_be_cluster_wide_unreadiness(cluster))
-    before = memory.interrupted
-    memory = replace(memory, interrupted=None)
-    if before and before.voters == voters:  # only we have missed a reply
-        memory = replace(memory, voters=voters, steady_since=before.since)
-    elif (voters != memory.voters and healthy) or is_down:
-        misses_reply = any(node.task in memory.voters and not node.report for node in cluster.nodes)
-        interrupted = Steady(memory.voters, memory.steady_since) if misses_reply else None
-        memory = replace(memory, voters=voters, steady_since=now, interrupted=interrupted)
-    return replace(memory, voted=dict.fromkeys(voters, now) | dict(memory.voted))
+    before_interruption = history.interrupted
+    history = replace(history, interrupted=None)
+    if before_interruption and before_interruption.voters == voters:  # only we have missed a reply
+        history = replace(history, voters=voters, steady_since=before_interruption.since)
+    elif (voters != history.voters and healthy) or is_down:
+        misses_reply = any(
+            node.task in history.voters and not node.report for node in cluster.nodes
+        )
+        interrupted = Steady(history.voters, history.steady_since) if misses_reply else None
+        history = replace(history, voters=voters, steady_since=now, interrupted=interrupted)
+    return replace(history, voted=dict.fromkeys(voters, now) | dict(history.voted))
 
 
 def _remember_leader(
-    memory: PollHistory,
+    history: PollHistory,
     last: PollState,
     observation: Observation,
     healthy: set[str],
@@ -134,37 +148,41 @@ def _remember_leader(
 ) -> PollHistory:
     """Add the leader and its term. A change counts as an election, unless a transfer, an unproven
     task or the loss of the last leader explains it."""
-    facts = observation.facts
+    analysis = observation.facts
     now = observation.at
-    leader = facts.health.leader if facts.known else None
-    if leader and (facts.health.term or 0, leader.task) != (memory.term, memory.leader):
+    leader = analysis.health.leader if analysis.known else None
+    if leader and (analysis.health.term or 0, leader.task) != (history.term, history.leader):
         transferred = any(
             step.kind is StepKind.TRANSFER and now - step.at < _TRANSFER_SECONDS + now - last.at
             for step in last.steps
         )
-        if memory.leader in healthy and not (transferred or unproven):
-            recent = (time for time in memory.elections if now - time < _FORGOTTEN_SECONDS)
-            memory = replace(memory, steady_since=now, elections=(*recent, now))
-        memory = replace(memory, term=facts.health.term or 0, leader=str(leader.task))
-    return memory
+        if history.leader in healthy and not (transferred or unproven):
+            recent = (time for time in history.elections if now - time < _EVIDENCE_EXPIRY_SECONDS)
+            history = replace(history, steady_since=now, elections=(*recent, now))
+        history = replace(history, term=analysis.health.term or 0, leader=str(leader.task))
+    return history
 
 
-def _sole_copies(memory: PollHistory, facts: ClusterAnalysis) -> dict[str, tuple[str, ...]]:
+def _find_sole_copies(
+    history: PollHistory, analysis: ClusterAnalysis
+) -> dict[str, tuple[str, ...]]:
     """Return the data that only one member has, by Raft id. An unreachable one keeps its entry."""
-    if not (members := [node for node in facts.observation.nodes if node.raft_id]):
-        return dict(memory.sole_copies)
-    before = memory.sole_copies
+    if not (members := [node for node in analysis.observation.nodes if node.raft_id]):
+        return dict(history.sole_copies)
+    previous = history.sole_copies
     return {
         str(node.raft_id): names
         for node in members
-        if (names := node.report.sole_copies if node.report else before.get(str(node.raft_id)))
+        if (names := node.report.sole_copies if node.report else previous.get(str(node.raft_id)))
     }
 
 
-def _expected_places(memory: PollHistory, observation: Observation) -> dict[str, tuple[int, ...]]:
+def _find_expected_data_places(
+    history: PollHistory, observation: Observation
+) -> dict[str, tuple[int, ...]]:
     """Return where each old node had unreplicated data when it was last healthy and locked. An
     operator who unlocks a node may be moving its files."""
-    places = dict(memory.data_places)
+    places = dict(history.data_places)
     settled = observation.healthy_tasks & observation.locked_tasks
     for service in observation.tasks:
         for node in observation.nodes_of(service.outdated & settled):
@@ -175,174 +193,187 @@ def _expected_places(memory: PollHistory, observation: Observation) -> dict[str,
     return {name: expected for name, expected in places.items() if expected}
 
 
-def remember_loading(memory: PollHistory, observation: Observation) -> PollHistory:
-    """Add whether a new node is on its way: its log grows while it lags, or ECS lets it run while
-    its health check has not passed yet. One that only keeps silent cannot be told from a hang."""
-    facts = observation.facts
+def remember_loading(history: PollHistory, observation: Observation) -> PollHistory:
+    """Record whether a new node is still loading: its log grows while it lags, or ECS keeps it
+    running before its health check has passed. Silence alone doesn't count, because it looks the
+    same as a hang."""
+    analysis = observation.facts
     leader = observation.facts.health.leader
     started = observation.started
-    new = observation.nodes_of(started - memory.voted.keys())
+    new = observation.nodes_of(started - history.voted.keys())
     applied = {
         str(node.task): node.report.applied_index
         for node in new
-        if node.report and leader and not facts.observation.declared
-        if complaint(node, leader, facts.observation.voters, facts.policy)
+        if node.report and leader and not analysis.observation.declared
+        if complaint(node, leader, analysis.observation.voters, analysis.policy)
     }
-    grown = {task for task, index in applied.items() if index > memory.applied.get(task, index)}
+    advancing = {
+        task for task, index in applied.items() if index > history.applied.get(task, index)
+    }
     loading = (
         Loading(node.address, observation.at)
         for node in new
-        if node.task in grown or not node.ready
+        if node.task in advancing or not node.ready
     )
-    return replace(memory, applied=applied, loading=next(loading, memory.loading))
+    return replace(history, applied=applied, loading=next(loading, history.loading))
 
 
 def remember_outage(
-    memory: PollHistory, observation: Observation, record: DeploymentRecord, outage: Outage | None
+    history: PollHistory, observation: Observation, record: DeploymentRecord, outage: Outage | None
 ) -> PollHistory:
-    """Add whether an outage of static nodes is none of the version's doing: it began before the
-    version had a member, or is that of the old nodes. Call it before ``down_since`` is set."""
+    """Record whether a static cluster's outage is unrelated to the new version: it began before the
+    version had a member, or the old nodes alone explain it. If so, discard the elections and any
+    unfinished bake.
+
+    Call this before setting ``down_since``.
+    """
     untouched = (
-        _has_no_member(new_nodes(observation, record, memory), memory) and not memory.checked
+        _has_no_member(new_nodes(observation, record, history), history) and not history.checked
     )
-    began_before = memory.outage_is_unrelated or (memory.down_since is None and untouched)
+    began_before = history.outage_is_unrelated or (history.down_since is None and untouched)
     reached = record.forward_targets or record.before
     of_old_nodes = is_of_old_nodes(observation.facts.observation, observation.tasks, reached)
     if not (outage and (began_before or of_old_nodes)):
-        return replace(memory, outage_is_unrelated=False)
-    bake = memory.bake if memory.bake and memory.bake.done else None
-    return replace(memory, outage_is_unrelated=True, bake=bake, elections=())
+        return replace(history, outage_is_unrelated=False)
+    bake = history.bake if history.bake and history.bake.done else None
+    return replace(history, outage_is_unrelated=True, bake=bake, elections=())
 
 
 def remember_version(
-    memory: PollHistory, observation: Observation, record: DeploymentRecord, gap: float
+    history: PollHistory, observation: Observation, record: DeploymentRecord, gap: float
 ) -> PollHistory:
-    """Add how the new nodes are. ``gap``: seconds since the observation before."""
-    facts = observation.facts
-    new = new_nodes(observation, record, memory)
-    judged = _nodes_to_judge(memory, observation, new)
-    unwell = (str(node.task) for node in judged if node not in facts.health.healthy)
-    missed = tuple(task for task in unwell if task in memory.voted)
-    bystanders = {node.task for node in judged if _only_lacks_a_leader(node, facts)}
-    troubles = _troubles_that_count(memory, observation, new)
-    for task in {*missed} & {*memory.missed}:  # one alone may be a reply that only we have missed
-        before = troubles.get(task, UnhealthyPeriod())
-        count = before.observations if task in bystanders else before.observations + 1
-        troubles[task] = UnhealthyPeriod(
-            before.seconds + min(gap, _LONGEST_GAP), count, observation.at
+    """Record the evidence about the new version, such as how long each new voter has been
+    unhealthy. ``gap`` is the number of seconds since the previous observation."""
+    analysis = observation.facts
+    new = new_nodes(observation, record, history)
+    evaluated = _list_nodes_to_evaluate(history, observation, new)
+    unhealthy = (str(node.task) for node in evaluated if node not in analysis.health.healthy)
+    missed = tuple(task for task in unhealthy if task in history.voted)
+    bystanders = {node.task for node in evaluated if _only_lacks_a_leader(node, analysis)}
+    periods = _filter_unhealthy_periods(history, observation, new)
+    for task in {*missed} & {*history.missed}:  # a single miss may just be a lost reply
+        period = periods.get(task, UnhealthyPeriod())
+        count = period.observations if task in bystanders else period.observations + 1
+        periods[task] = UnhealthyPeriod(
+            period.seconds + min(gap, _MAX_SECONDS_PER_OBSERVATION), count, observation.at
         )
     return replace(
-        memory,
-        unhealthy_periods=troubles,
+        history,
+        unhealthy_periods=periods,
         missed=missed,
-        old_missed_at=_old_missed_at(memory, observation, new),
-        earlier_alarms=_earlier_alarms(memory, facts, record, new),
-        elections=() if _has_no_member(new, memory) else memory.elections,
+        old_missed_at=_find_last_miss_by_old_voter(history, observation, new),
+        earlier_alarms=_find_preexisting_alarms(history, analysis, record, new),
+        elections=() if _has_no_member(new, history) else history.elections,
     )
 
 
-def _nodes_to_judge(
-    memory: PollHistory, observation: Observation, new: Sequence[Node]
+def _list_nodes_to_evaluate(
+    history: PollHistory, observation: Observation, new: Sequence[Node]
 ) -> list[Node]:
     """Return the new nodes whose health now says something about their version."""
-    facts = observation.facts
+    analysis = observation.facts
     if not observation.responding:
         return []  # the fault may be that of our network
-    # While one is away, a declared node's no may be about that one.
-    excused = memory.outage_is_unrelated or _is_a_node_away(facts)
+    # A declared node may report "not ready" only because another node is away.
+    excused = history.outage_is_unrelated or _is_a_node_away(analysis)
     unexcused = (node for node in new if not (excused and node.report))
     return [node for node in unexcused if not shares_trouble(node, observation, new)]
 
 
-def _troubles_that_count(
-    memory: PollHistory, observation: Observation, new: Sequence[Node]
+def _filter_unhealthy_periods(
+    history: PollHistory, observation: Observation, new: Sequence[Node]
 ) -> dict[str, UnhealthyPeriod]:
-    """Return the recent troubles, by task. While a declared node is away, those of the new nodes
-    that answer are dropped."""
-    troubles = {
-        task: trouble
-        for task, trouble in memory.unhealthy_periods.items()
-        if observation.at - trouble.at < _FORGOTTEN_SECONDS
+    """Return the recent unhealthy periods, by task. While a declared node is away, drop those of
+    responding new nodes, which may only reflect its absence."""
+    periods = {
+        task: period
+        for task, period in history.unhealthy_periods.items()
+        if observation.at - period.at < _EVIDENCE_EXPIRY_SECONDS
     }
     if _is_a_node_away(observation.facts):
         answering = {node.task for node in new if node.report}
-        return {task: trouble for task, trouble in troubles.items() if task not in answering}
-    return troubles
+        return {task: period for task, period in periods.items() if task not in answering}
+    return periods
 
 
-def _earlier_alarms(
-    memory: PollHistory, facts: ClusterAnalysis, record: DeploymentRecord, new: Sequence[Node]
+def _find_preexisting_alarms(
+    history: PollHistory, analysis: ClusterAnalysis, record: DeploymentRecord, new: Sequence[Node]
 ) -> tuple[str, ...] | None:
-    """Return the cluster's alarms that are not the new version's fault; ``None``: not known yet."""
-    has_no_member = _has_no_member(new, memory)
-    if facts.known and memory.earlier_alarms is None:
-        return list_cluster_alarms(facts) if has_no_member or record.resumed else ()
-    if facts.known and has_no_member and not memory.checked:
-        return list_cluster_alarms(facts)
-    return memory.earlier_alarms
+    """Return the cluster alarms that the new version didn't cause, or ``None`` if they aren't known
+    yet."""
+    has_no_member = _has_no_member(new, history)
+    if analysis.known and history.earlier_alarms is None:
+        return list_cluster_alarms(analysis) if has_no_member or record.resumed else ()
+    if analysis.known and has_no_member and not history.checked:
+        return list_cluster_alarms(analysis)
+    return history.earlier_alarms
 
 
-def _old_missed_at(
-    memory: PollHistory, observation: Observation, new: Sequence[Node]
+def _find_last_miss_by_old_voter(
+    history: PollHistory, observation: Observation, new: Sequence[Node]
 ) -> float | None:
-    """Return when a locked voter of the old version last missed a reply, unless it is forgotten."""
+    """Return when a locked voter of the old version last missed a reply, if that was recent."""
     unreachable = (node for node in observation.nodes if not (node.report or node in new))
     if any(
-        node.task in memory.voted and has_our_lock(node, observation.at) for node in unreachable
+        node.task in history.voted and has_our_lock(node, observation.at) for node in unreachable
     ):
         return observation.at
-    last = memory.old_missed_at
-    return last if last is not None and observation.at - last < _FORGOTTEN_SECONDS else None
+    last = history.old_missed_at
+    return last if last is not None and observation.at - last < _EVIDENCE_EXPIRY_SECONDS else None
 
 
-def _only_lacks_a_leader(node: Node, facts: ClusterAnalysis) -> bool:
+def _only_lacks_a_leader(node: Node, analysis: ClusterAnalysis) -> bool:
     """Whether the whole cluster has no leader, and this node is not the one that raises the
     term."""
-    if not facts.health.why_leaderless or not node.report or node.report.unhealthy_reason:
+    if not analysis.health.why_leaderless or not node.report or node.report.unhealthy_reason:
         return False
     others = (
-        voter.report for voter in facts.observation.voters if voter is not node and voter.report
+        voter.report for voter in analysis.observation.voters if voter is not node and voter.report
     )
     return any(report.term >= node.report.term for report in others)
 
 
-def _is_a_node_away(facts: ClusterAnalysis) -> bool:
+def _is_a_node_away(analysis: ClusterAnalysis) -> bool:
     """Whether a declared node has no task, or one that has never been ready."""
-    cluster = facts.observation
+    cluster = analysis.observation
     back = sum(
-        node in facts.health.healthy or has_our_lock(node, cluster.at) for node in cluster.nodes
+        node in analysis.health.healthy or has_our_lock(node, cluster.at) for node in cluster.nodes
     )
     return cluster.declared and back < cluster.desired
 
 
-def _has_no_member(new: Sequence[Node], memory: PollHistory) -> bool:
-    return not any(node.raft_id or node.task in memory.voted for node in new)
+def _has_no_member(new: Sequence[Node], history: PollHistory) -> bool:
+    """Whether none of the new nodes has joined the cluster yet."""
+    return not any(node.raft_id or node.task in history.voted for node in new)
 
 
-def list_cluster_alarms(facts: ClusterAnalysis) -> tuple[str, ...]:
-    reports = (node.report for node in facts.observation.voters if node.report)
+def list_cluster_alarms(analysis: ClusterAnalysis) -> tuple[str, ...]:
+    reports = (node.report for node in analysis.observation.voters if node.report)
     return tuple(sorted({alarm for report in reports for alarm in report.alarms}))
 
 
 def why_locks_run_out(observation: Observation) -> str:
-    """Say which outdated tasks have less than half of their lock's time left; empty: none has.
+    """Describe the outdated voters with less than half of their lock time left, or return an empty
+    string.
 
-    Locks are renewed long before that. But ECS may refuse it for an outdated task, and then stops
-    all old voters when their locks expire.
+    Locks are normally renewed much earlier. But ECS may refuse to renew an outdated task's lock,
+    and then stops all old voters when their locks expire.
     """
-    facts = observation.facts
+    analysis = observation.facts
     outdated = observation.outdated
     seconds_left = {
         node.address: (node.locked_until or 0) - observation.at
         for node in observation.nodes_of(outdated & observation.locked_tasks)
         if node.role is not RaftRole.LEARNER
     }
-    half_of_lock_seconds = facts.policy.lock_minutes * 60 / 2
-    short = sorted(address for address, left in seconds_left.items() if left < half_of_lock_seconds)
-    if not short:
+    half_of_lock_seconds = analysis.policy.lock_minutes * 60 / 2
+    expiring = sorted(
+        address for address, seconds in seconds_left.items() if seconds < half_of_lock_seconds
+    )
+    if not expiring:
         return ""
     hours = min(seconds_left.values()) / 3600
     return (
-        f"ECS is not renewing the lock on {comma_list(short)} and will stop that voter in "
+        f"ECS is not renewing the lock on {comma_list(expiring)} and will stop that voter in "
         f"{hours:.1f} hours"
     )

@@ -18,17 +18,18 @@ def plan_stop(planner: ReplacementPlanner, victim: Node) -> Move:
         else "The node is unhealthy."
     )
     if planner.managed and planner.is_current(victim):  # ECS would keep it without a lock
-        last = build_step(StepKind.END, victim, why)
+        final_step = build_step(StepKind.END, victim, why)
     elif planner.is_locked(victim):
-        last = lock_step(StepKind.RELEASE, [victim], why)
+        final_step = lock_step(StepKind.RELEASE, [victim], why)
     else:
         return Move(f"Waiting for ECS to stop {victim.address}.")
-    step = plan_drain(victim) or plan_transfer_from(planner, victim) or last
+    step = plan_drain(victim) or plan_transfer_from(planner, victim) or final_step
     return Move(step.reason, step)
 
 
 def plan_transfer_from(planner: ReplacementPlanner, node: Node) -> Step | None:
-    """Move leadership away from this node, if possible to one that is not due."""
+    """Return the step that moves leadership away from the node, preferably to one that isn't due
+    for replacement. Return ``None`` if no transfer is needed or possible."""
     others = [other for other in planner.healthy if other is not node]
     if node is not planner.facts.health.leader or planner.is_immovable_leader(node) or not others:
         return None
@@ -39,7 +40,8 @@ def plan_transfer_from(planner: ReplacementPlanner, node: Node) -> Step | None:
 
 
 def plan_transfer_to_canary(planner: ReplacementPlanner) -> Step | None:
-    """Move leadership to the node that bakes."""
+    """Return the step that makes the baking node the leader, if the gate requests it and every
+    voter is healthy."""
     successor = (
         planner.observation.node(planner.gate.leader) if planner.gate and planner.whole else None
     )

@@ -49,7 +49,7 @@ from quorumshift.guard.model.services import ServiceTasks
 
 
 def next_move(
-    facts: ClusterAnalysis,
+    analysis: ClusterAnalysis,
     services: Sequence[ServiceTasks],
     gate: Gate | None,
     *,
@@ -60,20 +60,25 @@ def next_move(
     rolls_back: bool = False,
     overruled: bool = False,
 ) -> Move:
-    """Return what to do now. ``managed``: we change the members. ``odd``: the Raft ids whose copy a
-    majority has outvoted. ``proving``: the tasks of a version before the end of its bake.
-    ``skips``: the rules that hold no node. ``rolls_back``: the new tasks have the version from
-    before. ``overruled``: the operator has taken a node down, and the others may have been down
-    before it. Never raises."""
-    cluster = ReplacementPlanner(
-        facts, services, gate, managed, odd, proving, skips, rolls_back, overruled
+    """Return the next step or wait, along with the nodes that are due for replacement. Never
+    raises.
+
+    ``managed``: the guard changes the member list.
+    ``odd``: the Raft IDs of the members whose data differs from the majority's.
+    ``proving``: the tasks whose version hasn't finished baking.
+    ``skips``: the rules to ignore.
+    ``rolls_back``: the new tasks run the previous version.
+    ``overruled``: the operator has taken a node down, and the others may already have been down.
+    """
+    planner = ReplacementPlanner(
+        analysis, services, gate, managed, odd, proving, skips, rolls_back, overruled
     )
-    return replace(_choose_move(cluster), due=cluster.due_nodes())
+    return replace(_choose_move(planner), due=planner.due_nodes())
 
 
-def may_lead_first(facts: ClusterAnalysis) -> bool:
-    """Whether the first node of a new version may lead the old ones, and hand back to them."""
-    return facts.capabilities.leadership_transfer and facts.capabilities.newer_may_lead
+def may_lead_first(analysis: ClusterAnalysis) -> bool:
+    """Whether the first node of a new version can lead the old nodes, and hand leadership back."""
+    return analysis.capabilities.leadership_transfer and analysis.capabilities.newer_may_lead
 
 
 def _choose_move(planner: ReplacementPlanner) -> Move:
@@ -82,41 +87,40 @@ def _choose_move(planner: ReplacementPlanner) -> Move:
         return release
     if not planner.known:
         why = " ".join((*planner.observation.unsupported, *planner.facts.problems))
-        waits = Move(why or planner.facts.health.why_leaderless, pending=bool(planner.tasks))
-        return as_shared_move(plan_voter_locks(planner)) or waits
+        wait = Move(why or planner.facts.health.why_leaderless, pending=bool(planner.tasks))
+        return as_shared_move(plan_voter_locks(planner)) or wait
     if removal := as_move(plan_urgent_change(planner)) or as_shared_move(
         plan_dead_voter_removal(planner)
     ):
         return removal
-    victim = planner.victim
-    leaving = victim if victim and planner.must_stop_as_voter(victim) else None
-    if locking := as_move(plan_non_member_release(planner)) or as_shared_move(
-        plan_voter_locks(planner, but=leaving)
+    next_node = planner.victim
+    voter_to_stop = next_node if next_node and planner.must_stop_as_voter(next_node) else None
+    if lock_move := as_move(plan_non_member_release(planner)) or as_shared_move(
+        plan_voter_locks(planner, but=voter_to_stop)
     ):
-        return locking
-    if leaving:
-        return plan_stop(planner, leaving)
-    change = plan_automatic_change if planner.automatic else plan_explicit_change
-    if changing := (planner.managed and change(planner, victim)) or as_move(
+        return lock_move
+    if voter_to_stop:
+        return plan_stop(planner, voter_to_stop)
+    plan_change = plan_automatic_change if planner.automatic else plan_explicit_change
+    if move := (planner.managed and plan_change(planner, next_node)) or as_move(
         plan_transfer_to_canary(planner)
     ):
-        return changing
+        return move
     return Move(
         explain_wait(planner), at_rest=True, whole=planner.whole, pending=_is_pending(planner)
     )
 
 
 def _is_pending(planner: ReplacementPlanner) -> bool:
-    """Whether a task will need a lock once it is ready, or a current node must still leave."""
-    locked = sum(map(planner.is_locked, planner.tasks))
-    room = any(
+    """Whether more work is coming: a task will need a lock once it's ready, an up-to-date node must
+    still leave, or a declared cluster is incomplete and may need the ``done`` request."""
+    locked_count = sum(map(planner.is_locked, planner.tasks))
+    has_free_lock = any(
         service.may_retire and planner.count_free_locks(service) > 0 for service in planner.services
     )
-    leaves = (
+    must_leave = (
         any(map(planner.is_current, planner.queue))
         or leaving_node(planner.observation) in planner.live
     )
-    stops = planner.observation.declared and bool(
-        planner.observation.incomplete
-    )  # then ``done`` may be due
-    return leaves or stops or (room and locked < planner.wanted)
+    may_need_done_request = planner.observation.declared and bool(planner.observation.incomplete)
+    return must_leave or may_need_done_request or (has_free_lock and locked_count < planner.wanted)

@@ -1,7 +1,8 @@
-"""Counts what a deployment without locks does to the cluster, and says it.
+"""Measures and reports how a deployment affects the cluster in observe-only mode, without locks.
 
-Only observations count, and before the first one ECS's timestamps. All other time is reported as
-not seen.
+A *sample* summarises one observation, and a *tally* accumulates a deployment's samples. A node is
+*out* if it's down or unreachable. ECS's timestamps cover the time before the first observation, and
+all other time is reported as not observed.
 """
 
 from __future__ import annotations
@@ -24,14 +25,14 @@ from quorumshift.guard.model.observe_only_state import Condition, ObserveOnlySta
 from quorumshift.guard.model.services import ServiceState, why_twins
 
 LASTING_SECONDS = {Condition.OUTAGE: 45.0, Condition.SICK: 300.0, Condition.WELL: 30.0}
-"""A condition is reported after so long. An election, or ECS's restart of a task, ends sooner."""
-_LONGEST_GAP = 30.0
+"""How long each condition must last to be reported. An election or a task restart ends sooner."""
+_MAX_GAP_SECONDS = 30.0
 """Two observations that are further apart say nothing about the time between them."""
 _QUIET_SECONDS = 60.0
-"""So long after a deployment has settled, a tool may still go on to its next service."""
+"""How long to wait after a deployment settles, in case the tool continues with another service."""
 
 
-def sample_of(observation: Observation, limits: GuardSettings) -> Sample:
+def sample_of(observation: Observation, settings: GuardSettings) -> Sample:
     """Return which nodes are out, and whether there is a quorum."""
     cluster = observation.facts.observation
     down: list[str] = []
@@ -43,14 +44,14 @@ def sample_of(observation: Observation, limits: GuardSettings) -> Sample:
             for node in cluster.nodes
             if node.task in running.tasks or (node.stopping and node.address in stopping)
         ]
-        lacking = running.desired - sum(map(_serves, nodes))
-        silent = min(lacking, sum(node.ready and not node.report for node in nodes))
-        unreachable += [service.name] * silent
-        down += [service.name] * (lacking - silent)
-    has_quorum = _has_quorum(observation, limits, cluster.desired - len(down))
+        missing_count = running.desired - sum(map(_is_serving, nodes))
+        silent_count = min(missing_count, sum(node.ready and not node.report for node in nodes))
+        unreachable += [service.name] * silent_count
+        down += [service.name] * (missing_count - silent_count)
+    has_quorum = _has_quorum(observation, settings, cluster.desired - len(down))
     healthy = len(observation.facts.health.healthy)
     wanted = max(len(cluster.voters), cluster.desired_voters)
-    if limits.is_scaled_to_zero(observation.services, observation.missing):
+    if settings.is_scaled_to_zero(observation.services, observation.missing):
         condition = Condition.WELL
     elif healthy < max(1, cluster.desired - 1) if cluster.declared else not has_quorum:
         condition = Condition.OUTAGE
@@ -61,24 +62,25 @@ def sample_of(observation: Observation, limits: GuardSettings) -> Sample:
     return Sample(cluster.at, cluster.desired, (*down,), (*unreachable,), has_quorum, condition)
 
 
-def _serves(node: Node) -> bool:
+def _is_serving(node: Node) -> bool:
     return (
         bool(node.report and not node.report.unhealthy_reason) and node.role is not RaftRole.LEARNER
     )
 
 
-def _has_quorum(observation: Observation, limits: GuardSettings, not_down: int) -> bool | None:
-    """Deny a quorum only on the word of the nodes or of ECS: our own network may be at fault."""
+def _has_quorum(observation: Observation, settings: GuardSettings, not_down: int) -> bool | None:
+    """Return whether the cluster has a quorum, or ``None`` if that's unknown. ``False`` requires
+    evidence from the nodes or ECS, because the guard's own network may be at fault."""
     cluster = observation.facts.observation
     if cluster.declared:
         return None
     if observation.facts.health.leader:
         return True
-    if limits.managed:
+    if settings.managed:
         lost = find_lost_quorum(cluster)
         too_few = not not_down or (lost is not None and not lost.may_come_back)
     else:
-        too_few = not_down < quorum(limits.services)
+        too_few = not_down < quorum(settings.services)
     return False if says_leaderless(cluster) or (too_few and not observation.missing) else None
 
 
@@ -88,18 +90,18 @@ def count_outdated(observation: Observation) -> int:
 
 
 def tally_after(
-    seen: ObserveOnlyState, observation: Observation, limits: GuardSettings
+    state: ObserveOnlyState, observation: Observation, settings: GuardSettings
 ) -> Tally | None:
-    """Return the tally with one more observation; ``None``: nobody deploys. A deployment that was
-    reported as stuck gets a new tally when it moves again."""
-    sample = sample_of(observation, limits)
-    if _may_be_election(sample, seen, observation):
+    """Add an observation to the tally, or return ``None`` if nothing is being deployed. A
+    deployment that was reported as stuck gets a new tally when it progresses again."""
+    sample = sample_of(observation, settings)
+    if _may_be_election(sample, state, observation):
         sample = replace(sample, quorum=None)
     outdated = count_outdated(observation)
     by_age = sorted(observation.services, key=lambda service: service.primary.at)
-    updated = [service for service in by_age if service.primary.id not in seen.deployments]
-    tally = seen.tally
-    if updated or outdated != seen.outdated:
+    updated = [service for service in by_age if service.primary.id not in state.deployments]
+    tally = state.tally
+    if updated or outdated != state.outdated:
         began = min([sample.at, *(service.primary.at for service in updated)])
         tally = tally or Tally(
             (), began, sample.at, sample, sample, sample.at, identity=identity_of(observation.facts)
@@ -109,60 +111,61 @@ def tally_after(
         tally = replace(tally, services=names, moved_at=sample.at)
     if tally is None:
         return None
-    before = tally.last.out
-    if seen.tally is None:
-        tally, before = _with_timestamps(tally, observation, limits)
+    previously_out = tally.last.out
+    if state.tally is None:
+        tally, previously_out = _backfill_from_timestamps(tally, observation, settings)
     failing = {service.name for service in by_age if service.failures(service.primary.id)}
     return replace(
-        _with_seconds(tally, sample),
+        _add_elapsed_time(tally, sample),
         last=sample,
-        worst=max(tally.worst, sample, key=_harm),
+        worst=max(tally.worst, sample, key=_rank_severity),
         busy_at=sample.at if outdated or sample.condition is not Condition.WELL else tally.busy_at,
         was_lost=tally.was_lost or sample.quorum is False,
-        waits={**_waits(tally, before, sample), **tally.waits},
-        unbaked=tally.unbaked or _skips_bake(tally, observation, limits),
-        twins=tally.twins or (not limits.managed and bool(why_twins(observation.tasks))),
+        waits={**_find_missed_waits(tally, previously_out, sample), **tally.waits},
+        unbaked=tally.unbaked or _skips_bake(tally, observation, settings),
+        twins=tally.twins or (not settings.managed and bool(why_twins(observation.tasks))),
         failed=tuple(name for name in tally.services if name in failing or name in tally.failed),
     )
 
 
-def _may_be_election(sample: Sample, seen: ObserveOnlyState, observation: Observation) -> bool:
+def _may_be_election(sample: Sample, state: ObserveOnlyState, observation: Observation) -> bool:
     """Whether a majority is up, and has not been without a leader for long."""
     if sample.quorum is not False or find_lost_quorum(observation.facts.observation):
         return False
-    since = seen.since if seen.condition is Condition.OUTAGE else sample.at
+    since = state.since if state.condition is Condition.OUTAGE else sample.at
     has_majority = sample.nodes - len(sample.out) > sample.nodes // 2
     return has_majority and sample.at - since < LASTING_SECONDS[Condition.OUTAGE]
 
 
-def _harm(sample: Sample) -> tuple[int, int]:
+def _rank_severity(sample: Sample) -> tuple[int, int]:
     return len(sample.out), len(sample.down)
 
 
-def _with_timestamps(
-    tally: Tally, observation: Observation, limits: GuardSettings
+def _backfill_from_timestamps(
+    tally: Tally, observation: Observation, settings: GuardSettings
 ) -> tuple[Tally, tuple[str, ...]]:
-    """Add what ECS proves about the time before the first observation, which waits for an event and
-    two cold starts. Also returns the nodes that were down in the end."""
+    """Reconstruct the time before the first observation from ECS's timestamps. That observation is
+    delayed by an event and two cold starts. Return the tally, and the services of the nodes that
+    were down last."""
     services = observation.services
     tasks = (task for service in services for task in service.tasks)
     times = {at for task in tasks for at in (task.created, task.pulled, task.exited)}
     moments = sorted(at for at in times if tally.began <= at < tally.first_seen)
-    has_fixed_voters = not (limits.managed or observation.facts.observation.declared)
+    has_fixed_voters = not (settings.managed or observation.facts.observation.declared)
     down: tuple[str, ...] = ()
     for at, until in pairwise((*moments, tally.first_seen)):
-        before = down
+        previously_down = down
         down = tuple(
             service.name for service in services for _ in range(_count_exited(service, at))
         )
         sample = replace(tally.last, at=at, down=down, unreachable=())
         tally = replace(
             tally,
-            worst=max(tally.worst, sample, key=_harm),
-            waits={**_waits(tally, before, sample), **tally.waits},
+            worst=max(tally.worst, sample, key=_rank_severity),
+            waits={**_find_missed_waits(tally, previously_down, sample), **tally.waits},
             has_timestamps=tally.has_timestamps or bool(down),
         )
-        if has_fixed_voters and limits.services - len(down) < quorum(limits.services):
+        if has_fixed_voters and settings.services - len(down) < quorum(settings.services):
             tally = replace(tally, was_lost=True, lost_seconds=tally.lost_seconds + until - at)
     return tally, down
 
@@ -175,24 +178,28 @@ def _count_exited(service: ServiceState, at: float) -> int:
     return min(exited, int(service.described["desiredCount"]) - (begun - exited))
 
 
-def _with_seconds(tally: Tally, sample: Sample) -> Tally:
-    """Add the time since the last observation."""
+def _add_elapsed_time(tally: Tally, sample: Sample) -> Tally:
+    """Count the time since the last sample as unobserved, without quorum or uncertain, unless the
+    quorum held."""
     seconds = sample.at - tally.last.at
-    both = {tally.last.quorum, sample.quorum}
-    if seconds > _LONGEST_GAP:
+    quorum_states = {tally.last.quorum, sample.quorum}
+    if seconds > _MAX_GAP_SECONDS:
         return replace(tally, unseen_seconds=tally.unseen_seconds + seconds)
-    if both == {False}:
+    if quorum_states == {False}:
         return replace(tally, lost_seconds=tally.lost_seconds + seconds)
-    if both == {True}:
+    if quorum_states == {True}:
         return tally
     return replace(tally, unsure_seconds=tally.unsure_seconds + seconds)
 
 
-def _waits(tally: Tally, was_out: Sequence[str], sample: Sample) -> dict[str, tuple[str, ...]]:
-    """Return each updated service that has just lost a node while others were out, with those. Of
-    nodes that went between the same two observations, a guard would have let one go."""
-    fallen = (Counter(sample.out) - Counter(was_out)) & Counter(sample.down)
-    stopped = [name for name in tally.services for _ in range(fallen[name])]
+def _find_missed_waits(
+    tally: Tally, was_out: Sequence[str], sample: Sample
+) -> dict[str, tuple[str, ...]]:
+    """Find where an active guard would have waited: map each updated service that just lost a node
+    to the services that were already out. If several nodes stopped at once, only the first would
+    have been allowed."""
+    newly_down = (Counter(sample.out) - Counter(was_out)) & Counter(sample.down)
+    stopped = [name for name in tally.services for _ in range(newly_down[name])]
     out = [*(Counter(sample.out) - Counter(stopped)).elements()]
     waits = {}
     for name in stopped:
@@ -202,11 +209,11 @@ def _waits(tally: Tally, was_out: Sequence[str], sample: Sample) -> dict[str, tu
     return waits
 
 
-def _skips_bake(tally: Tally, observation: Observation, limits: GuardSettings) -> bool:
+def _skips_bake(tally: Tally, observation: Observation, settings: GuardSettings) -> bool:
     """Whether two old tasks are gone sooner after the deployment's start than a bake takes."""
     updated = (service for service in observation.tasks if service.name in tally.services)
     gone = sum(service.desired - len(service.outdated) for service in updated)
-    return gone > 1 and observation.at - tally.began < limits.bake_seconds
+    return gone > 1 and observation.at - tally.began < settings.bake_seconds
 
 
 def is_failing(tally: Tally) -> bool:
@@ -216,7 +223,8 @@ def is_failing(tally: Tally) -> bool:
 
 
 def has_lost_quorum(tally: Tally, observation: Observation) -> bool | None:
-    """Whether the deployment has lost the quorum; ``None``: probably, but no node says so."""
+    """Return whether the quorum was lost during the deployment, or ``None`` if that's likely but
+    unconfirmed."""
     worst = tally.worst
     if observation.facts.observation.declared:
         is_likely = len(worst.out) > max(1, worst.nodes - quorum(worst.nodes))
@@ -225,29 +233,29 @@ def has_lost_quorum(tally: Tally, observation: Observation) -> bool | None:
     return tally.was_lost or (None if is_likely else False)
 
 
-def is_over(tally: Tally, limits: GuardSettings) -> bool:
+def is_over(tally: Tally, settings: GuardSettings) -> bool:
     """Whether the deployment has settled, or has not moved for as long as a node may take."""
     quiet = tally.last.at - max(tally.busy_at, tally.moved_at)
-    return quiet >= _QUIET_SECONDS or tally.last.at - tally.moved_at >= limits.node_seconds
+    return quiet >= _QUIET_SECONDS or tally.last.at - tally.moved_at >= settings.node_seconds
 
 
-# The words
+# Report text
 
 
-def report_of(tally: Tally, observation: Observation, limits: GuardSettings) -> str:
+def report_of(tally: Tally, observation: Observation, settings: GuardSettings) -> str:
     """Say what was seen of a deployment, what a guard would have done, and what was not seen."""
     began = f"{datetime.fromtimestamp(tally.began, UTC):%Y-%m-%d %H:%M} UTC"
-    which = f"The deployment of {and_list(tally.services) or 'the cluster'} at {began}"
-    late = math.ceil(tally.first_seen - tally.began)
+    subject = f"The deployment of {and_list(tally.services) or 'the cluster'} at {began}"
+    delay_seconds = math.ceil(tally.first_seen - tally.began)
     if not (tally.busy_at or tally.was_lost):
         return (
-            f"{which} had already finished when the guard first polled, {late} s later. The guard "
+            f"{subject} had already finished when the guard first polled, {delay_seconds} s later. The guard "
             "cannot tell how many nodes were down or whether the quorum was lost."
         )
     sentences = [
-        f"{which} has {'NOT stabilized' if tally.busy_at == tally.last.at else 'finished'}."
+        f"{subject} has {'NOT stabilized' if tally.busy_at == tally.last.at else 'finished'}."
     ]
-    sentences += [_worst_text(tally.worst), _quorum_text(tally, observation)]
+    sentences += [_describe_worst_sample(tally.worst), _describe_quorum(tally, observation)]
     if tally.failed:
         sentences.append(f"A new task failed in {and_list(tally.failed)}.")
     if tally.twins:
@@ -256,19 +264,19 @@ def report_of(tally: Tally, observation: Observation, limits: GuardSettings) -> 
         )
     if tally.identity and why_another(observation.facts, tally.identity):
         sentences.append("The nodes now report a DIFFERENT OR WIPED CLUSTER. Check your data.")
-    sentences.append(_waits_text(tally, limits))
+    sentences.append(_describe_missed_waits(tally, settings))
     unseen = []
     if tally.has_timestamps:
-        sentences.append(f"The first {late} s were reconstructed from ECS timestamps.")
-    elif late:
-        unseen.append(f"the first {late} s")
+        sentences.append(f"The first {delay_seconds} s were reconstructed from ECS timestamps.")
+    elif delay_seconds:
+        unseen.append(f"the first {delay_seconds} s")
     if tally.unseen_seconds:
         unseen.append(f"another {tally.unseen_seconds:.0f} s during the deployment")
     unseen.append("the intervals between polls")
     return " ".join((*sentences, f"Not observed: {and_list(unseen)}."))
 
 
-def _worst_text(worst: Sample) -> str:
+def _describe_worst_sample(worst: Sample) -> str:
     if not worst.out:
         return "No node downtime was observed."
     if len(worst.out) == 1:
@@ -281,7 +289,7 @@ def _worst_text(worst: Sample) -> str:
     )
 
 
-def _quorum_text(tally: Tally, observation: Observation) -> str:
+def _describe_quorum(tally: Tally, observation: Observation) -> str:
     if observation.facts.observation.declared:
         return "This server does not report its quorum status."
     lost = math.floor(tally.lost_seconds)
@@ -295,16 +303,16 @@ def _quorum_text(tally: Tally, observation: Observation) -> str:
     return "The cluster had a quorum at every poll."
 
 
-def _waits_text(tally: Tally, limits: GuardSettings) -> str:
+def _describe_missed_waits(tally: Tally, settings: GuardSettings) -> str:
     waits = [
-        f"for {_nodes_text(tally.waits[name])} before replacing {name}"
+        f"for {_describe_nodes(tally.waits[name])} before replacing {name}"
         if name not in tally.waits[name]
         else f"for each new task in {name} before replacing the next"
         for name in tally.services
         if name in tally.waits
     ]
     if tally.unbaked:
-        waits.append(f"{limits.bake_seconds} s for the first new node to bake")
+        waits.append(f"{settings.bake_seconds} s for the first new node to bake")
     if awaited := [name for name in tally.services if name in (*tally.failed, *tally.last.out)]:
         waits.append(f"for {and_list(awaited)} to become healthy")
     if not waits:
@@ -312,25 +320,25 @@ def _waits_text(tally: Tally, limits: GuardSettings) -> str:
     return f"An active guard would have waited {'; '.join(waits)}."
 
 
-def _nodes_text(services: Sequence[str]) -> str:
+def _describe_nodes(services: Sequence[str]) -> str:
     counts = Counter(services).items()
     return and_list([name if count == 1 else f"{count} nodes in {name}" for name, count in counts])
 
 
 def condition_text(sample: Sample, observation: Observation) -> str:
     """Say what is wrong with the nodes now."""
-    facts = observation.facts
+    analysis = observation.facts
     lists = {
         "Not found in ECS": observation.missing,
         "Not serving": sample.down,
         "Unreachable": sample.unreachable,
     }
-    sentences = [f"{label}: {_nodes_text(names)}." for label, names in lists.items() if names]
-    return " ".join((*sentences, *alarms(facts.observation))) or facts.verdict.sentence
+    sentences = [f"{label}: {_describe_nodes(names)}." for label, names in lists.items() if names]
+    return " ".join((*sentences, *alarms(analysis.observation))) or analysis.verdict.sentence
 
 
 def advice_for(sample: Sample) -> str:
-    """Return what to do, with its reason. It names no command that an observing guard refuses."""
+    """Return the operator's next step, avoiding commands that observe-only mode rejects."""
     if sample.condition is Condition.WELL:
         return ""
     logs = (

@@ -23,16 +23,16 @@ from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.services import as_nodes
 
 
-def unreachable_despite_quorum(observation: Observation, limits: GuardSettings) -> list[str]:
+def unreachable_despite_quorum(observation: Observation, settings: GuardSettings) -> list[str]:
     """Return the unreachable nodes that keep the guard from verifying a working cluster's leader.
     They include the leader or part of its majority, so at least one of them must be healthy."""
-    facts = observation.facts
-    if facts.health.leader or not facts.observation.has_proven_quorum:
+    analysis = observation.facts
+    if analysis.health.leader or not analysis.observation.has_proven_quorum:
         return []
     return sorted(
         get_node_name(node, observation)
         for node in observation.nodes
-        if node.task and not (node.report or limits.is_removed(node))
+        if node.task and not (node.report or settings.is_removed(node))
     )
 
 
@@ -52,8 +52,12 @@ def nodes_in_the_way(observation: Observation) -> list[str]:
 
 
 def find_next_node_to_unlock(observation: Observation) -> str:
-    """Return the declared node to unlock after an unlock that has not helped; empty: none. The
-    others' no looks like an echo of the successor's start, but it may be older than that."""
+    """Return the next declared node to unlock if an earlier unlock hasn't helped, or an empty
+    string.
+
+    The other nodes seem to be unready only because the successor is starting, but their problem may
+    be older.
+    """
     cluster = observation.facts.observation
     record = observation.record
     if not (
@@ -70,8 +74,8 @@ def find_next_node_to_unlock(observation: Observation) -> str:
         or observation.facts.health.healthy
     ):
         return ""
-    lasting = {service.name for service in observation.services if service.version.keeps_data}
-    outdated = {task for service in observation.tasks_in(lasting) for task in service.outdated}
+    with_volume = {service.name for service in observation.services if service.version.keeps_data}
+    outdated = {task for service in observation.tasks_in(with_volume) for task in service.outdated}
     due = observation.nodes_of(outdated)
     if not due or not all(has_our_lock(node, cluster.at) for node in due):
         return ""  # the unlocked task has yet to stop
@@ -79,12 +83,15 @@ def find_next_node_to_unlock(observation: Observation) -> str:
 
 
 def choose_nodes_to_unlock(current_outage: Outage, observation: Observation) -> list[str]:
-    """Return the names of the nodes that the operator may unlock. Without a volume, an unlock gives
-    up a declared node's data. So a majority must stay, and if no node is ready, a no is no reason:
-    it may be about another one. While no node answers, that holds for every server.
+    """Return the names of the nodes to suggest unlocking during an outage.
 
-    A declared node that answers may be sound, and only its check wrong. So at most one such is
-    named, and only after those that are unreachable."""
+    Without a volume, unlocking a declared node loses its data, so a responding majority must
+    remain. If no node is ready, "not ready" doesn't justify that loss, because another node may be
+    the cause. While no node responds, these limits apply to every type of server.
+
+    A responding declared node may be healthy and merely have a faulty check. So at most one is
+    suggested, and only if no candidate is unreachable.
+    """
     cluster = observation.facts.observation
     keeps_data = all(service.version.keeps_data for service in observation.services)
     if not cluster.declared and (keeps_data or observation.responding):
@@ -93,15 +100,15 @@ def choose_nodes_to_unlock(current_outage: Outage, observation: Observation) -> 
         get_node_name(node, observation) for node in cluster.nodes if node.task and node.report
     }
     only_copies = {get_node_name(node, observation) for node in cluster.nodes if node.loses_data}
-    going = [
+    candidates = [
         name
         for name in current_outage.waiting
         if keeps_data or observation.facts.health.healthy or name not in answering
         if name not in only_copies
     ]
-    if not keeps_data and len(answering - {*going}) < quorum(cluster.desired):
+    if not keeps_data and len(answering - {*candidates}) < quorum(cluster.desired):
         return []
-    return [name for name in going if name not in answering] or going[:1]
+    return [name for name in candidates if name not in answering] or candidates[:1]
 
 
 def find_services_failing_after_rollback(observation: Observation) -> list[str]:
@@ -151,19 +158,21 @@ def find_tasks_restored_by_rollback(observation: Observation) -> set[str | None]
     tasks: set[str | None] = set()
     for service in observation.services if observation.facts.observation.declared else ():
         arns = [task.arn for task in service.tasks]
-        last = max((index for index, arn in enumerate(arns) if arn in outdated), default=0)
+        last_outdated_index = max(
+            (index for index, arn in enumerate(arns) if arn in outdated), default=0
+        )
         unlock = observation.state.unlock
-        ids = unlock.tasks.get(service.name, ()) if unlock else ()
+        unlocked_ids = unlock.tasks.get(service.name, ()) if unlock else ()
         tasks |= {
-            *arns[:last],
-            *(arn for arn in arns if arn_suffix(arn).startswith(ids)),
+            *arns[:last_outdated_index],
+            *(arn for arn in arns if arn_suffix(arn).startswith(unlocked_ids)),
         } - outdated
     return tasks
 
 
 def outlasts_rollback(current_outage: Outage, observation: Observation) -> bool:
-    """Whether ``unlock`` would gain nothing: the guard releases the nodes that wait for a rollback
-    by itself, and too many others stay as they are."""
+    """Whether the outage will outlast the rollback, so that ``unlock`` wouldn't help. The guard
+    releases the waiting nodes automatically, but too many other broken nodes won't be replaced."""
     broken = {
         node.task for node in known_broken(observation.facts.observation, observation.services)
     }
@@ -177,54 +186,73 @@ def outlasts_rollback(current_outage: Outage, observation: Observation) -> bool:
     return bool(rolls_back and rescued and current_outage.of_current_nodes)
 
 
-def find_hung_nodes(observation: Observation, limits: GuardSettings) -> list[Node]:
-    """Return the nodes that hang or are cut off, whose task may be stopped at once, and which the
-    guard does not replace itself. None is starting: it has answered and has our lock, or has run
-    for twice as long as a node may take."""
-    facts = observation.facts
+def find_hung_nodes(observation: Observation, settings: GuardSettings) -> list[Node]:
+    """Return the hung or isolated nodes that are safe to stop now, and that the guard won't replace
+    automatically.
+
+    Nodes that may still be starting are excluded. A node is past startup if it has our lock (so it
+    once responded), was restored by a rollback, or has run for twice the node timeout.
+    """
+    analysis = observation.facts
     cluster = observation.facts.observation
-    if find_static_outage(observation, limits):
-        spare = [node for node in known_broken(cluster, observation.services) if not node.report]
+    if find_static_outage(observation, settings):
+        stoppable = [
+            node for node in known_broken(cluster, observation.services) if not node.report
+        ]
     elif may_be_cluster_wide_unreadiness(cluster):
-        spare = [node for node in cluster.nodes if not node.report]
-    elif facts.known and not cluster.unsupported:
+        stoppable = [node for node in cluster.nodes if not node.report]
+    elif analysis.known and not cluster.unsupported:
         needed = cluster.desired - 1 if cluster.declared else quorum(len(cluster.voters))
-        out = [node for node in cluster.nodes if not _takes_part(node, declared=cluster.declared)]
-        removed = dismissed(facts) - {node.task for node in cluster.voters}
-        out = [node for node in out if node.task not in removed and not node.why_needed]
-        spare = out if len(facts.health.healthy) >= needed else []
+        dropped_out = [
+            node for node in cluster.nodes if not _is_participating(node, declared=cluster.declared)
+        ]
+        removed = dismissed(analysis) - {node.task for node in cluster.voters}
+        dropped_out = [
+            node for node in dropped_out if node.task not in removed and not node.why_needed
+        ]
+        stoppable = dropped_out if len(analysis.health.healthy) >= needed else []
     else:
         return []
-    kept = (
+    idle_services = (
         service
         for service in classify_tasks(observation)
         if service.may_retire and service.name not in list_services_under_evaluation(observation)
     )
-    current = {task for service in kept for task in service.current}
-    old = {
-        node.task for node in spare if has_our_lock(node, cluster.at)
+    current = {task for service in idle_services for task in service.current}
+    past_startup = {
+        node.task for node in stoppable if has_our_lock(node, cluster.at)
     } | find_tasks_restored_by_rollback(observation)
-    since = observation.at - 2 * limits.node_seconds
-    late = {task.arn for task in observation.all_tasks if task.created < since}
-    if limits.managed:  # a successor doesn't respond while it waits for its turn to join
-        late -= {
+    startup_cutoff = observation.at - 2 * settings.node_seconds
+    long_running = {task.arn for task in observation.all_tasks if task.created < startup_cutoff}
+    if settings.managed:  # a successor doesn't respond while it waits for its turn to join
+        long_running -= {
             task for service in observation.tasks if service.outdated for task in service.tasks
         }
-    old |= {node.task for node in spare if node.task in late and node.ready and not node.report}
-    return [node for node in spare if node.task in current and node.task in old]
+    past_startup |= {
+        node.task
+        for node in stoppable
+        if node.task in long_running and node.ready and not node.report
+    }
+    return [node for node in stoppable if node.task in current and node.task in past_startup]
 
 
-def _takes_part(node: Node, *, declared: bool) -> bool:
+def _is_participating(node: Node, *, declared: bool) -> bool:
     """Whether a node knows a leader or, if declared, is ready."""
     report = node.report
     return bool(report and (not report.unhealthy_reason if declared else report.leader))
 
 
 def get_node_name(node: Node, observation: Observation) -> str:
-    """Return the name by which a command takes this node."""
+    """Return the name that CLI commands accept for this node."""
     if not (
-        home := next((service for service in observation.tasks if node.task in service.tasks), None)
+        own_service := next(
+            (service for service in observation.tasks if node.task in service.tasks), None
+        )
     ):
         return node.address  # its task has ended between two reads
-    is_own = len(observation.tasks) > 1 and home.desired <= 1
-    return home.name if is_own else short_ids({*home.tasks})[str(node.task)]
+    is_single_node_service = len(observation.tasks) > 1 and own_service.desired <= 1
+    return (
+        own_service.name
+        if is_single_node_service
+        else short_ids({*own_service.tasks})[str(node.task)]
+    )

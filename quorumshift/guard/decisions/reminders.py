@@ -14,38 +14,43 @@ from quorumshift.guard.model.journals import SentAlert
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import Notify
 
-_INTERVALS = (3600.0, 4 * 3600.0, 16 * 3600.0, 24 * 3600.0)
+_INTERVAL_SECONDS = (3600.0, 4 * 3600.0, 16 * 3600.0, 24 * 3600.0)
 
 
 def interval(times: int) -> float:
-    """Return the seconds until a trouble that was reported so often is reported again."""
-    return _INTERVALS[max(1, min(times, len(_INTERVALS))) - 1]
+    """Return the seconds until the next reminder for an alert that has been sent ``times``
+    times."""
+    return _INTERVAL_SECONDS[max(1, min(times, len(_INTERVAL_SECONDS))) - 1]
 
 
-def due(reports: Sequence[SentAlert], causes: Collection[str], now: float) -> list[str]:
-    """Return those causes that must be reported now."""
-    recent = {report.cause for report in reports if now - report.at < interval(report.times)}
+def due(sent_alerts: Sequence[SentAlert], causes: Collection[str], now: float) -> list[str]:
+    """Return the causes that are new, or due for a reminder."""
+    recent = {alert.cause for alert in sent_alerts if now - alert.at < interval(alert.times)}
     return [cause for cause in causes if cause not in recent]
 
 
 def record_sent(
-    reports: Sequence[SentAlert], causes: Collection[str], now: float
+    sent_alerts: Sequence[SentAlert], causes: Collection[str], now: float
 ) -> tuple[SentAlert, ...]:
-    """Return what is known once these causes have been reported."""
-    times = {report.cause: report.times for report in reports}
+    """Return the sent alerts, with the time and count updated for these causes."""
+    times = {alert.cause: alert.times for alert in sent_alerts}
     new = (SentAlert(cause, now, times.get(cause, 0) + 1) for cause in causes)
-    return (*new, *(report for report in reports if report.cause not in causes))
+    return (*new, *(alert for alert in sent_alerts if alert.cause not in causes))
 
 
-def drop_resolved(reports: Sequence[SentAlert], causes: Collection[str]) -> tuple[SentAlert, ...]:
-    """Forget the troubles that are over. One that returns after its all-clear is news again."""
-    return tuple(report for report in reports if report.cause in causes)
+def drop_resolved(
+    sent_alerts: Sequence[SentAlert], causes: Collection[str]
+) -> tuple[SentAlert, ...]:
+    """Keep only the alerts whose cause persists, so that a problem that returns is reported as
+    new."""
+    return tuple(alert for alert in sent_alerts if alert.cause in causes)
 
 
-def send_once(known: LoopContext, key: str, message: Notify) -> DutyResult:
-    """Return the plan that sends a message, unless the execution has sent one with this key."""
-    poll = known.poll
+def send_once(context: LoopContext, key: str, message: Notify) -> DutyResult:
+    """Return a result that sends the message, unless the execution has already sent one with this
+    key."""
+    poll = context.poll
     if key in poll.memory.notified:
-        return DutyResult(known)
-    memory = replace(poll.memory, notified=(*poll.memory.notified, key))
-    return DutyResult(replace(known, poll=replace(poll, memory=memory)), [message])
+        return DutyResult(context)
+    history = replace(poll.memory, notified=(*poll.memory.notified, key))
+    return DutyResult(replace(context, poll=replace(poll, memory=history)), [message])

@@ -24,25 +24,27 @@ def list_revisions(services: Services, state: GuardState) -> list[str]:
 def mark_tasks(
     tasks: Sequence[Task], services: Services, state: GuardState, storage: Mapping[str, Storage]
 ) -> tuple[Task, ...]:
-    """Return the marked tasks. ``storage`` is by revision, and omits deleted revisions."""
-    marked = {task.arn: task for task in tasks}
+    """Annotate each task with its volumes, whether it's unproven, and how a replacement would
+    change its storage. ``storage`` is keyed by revision, and omits deleted revisions."""
+    tasks_by_arn = {task.arn: task for task in tasks}
     for service in services:
         unproven = _find_unproven(service, state.record)
-        for task in (task for task in service.tasks if task.arn in marked):
-            old = storage.get(task.version.revision)
-            marked[task.arn] = replace(
-                marked[task.arn],
-                volumes=tuple(old.mounts) if old else (),
+        for task in (task for task in service.tasks if task.arn in tasks_by_arn):
+            task_storage = storage.get(task.version.revision)
+            tasks_by_arn[task.arn] = replace(
+                tasks_by_arn[task.arn],
+                volumes=tuple(task_storage.mounts) if task_storage else (),
                 unproven=task.arn in unproven,
-                storage_change=_find_change(old, service, state, storage),
+                storage_change=_find_storage_change(task_storage, service, state, storage),
             )
-    return tuple(marked.values())
+    return tuple(tasks_by_arn.values())
 
 
-def _find_change(
+def _find_storage_change(
     old: Storage | None, service: ServiceState, state: GuardState, storage: Mapping[str, Storage]
 ) -> StorageChange | None:
-    """Return ``Task.storage_change``."""
+    """Pair a task's storage with its replacement's, or return ``None`` if either is unknown. A
+    rollback to the original storage is reported as unchanged."""
     new = storage.get(service.primary.revision)
     if not (old and new):
         return None

@@ -32,22 +32,23 @@ RESTART = "restart"
 
 SKIP_BAKE = "skipBake"
 
-_NAME_A_VERSION = {"image", "source", "taskDefinition", "applySettings", "whenBusy"}
+_KEYS_INCOMPATIBLE_WITH_FOLLOW = {"image", "source", "taskDefinition", "applySettings", "whenBusy"}
 
 
 @dataclass(frozen=True, slots=True)
 class Translated:
-    """A request of the guard's, in terms of the validation that all engines share."""
+    """A guard request, adapted for the validation that all engines share."""
 
     given: Any
-    """What that validation gets."""
+    """The input to validate."""
     overrides: Mapping[str, Any] = field(default_factory=dict)
-    """Keys that are set in the request which it returns."""
+    """The keys to set in the request after validation."""
     more: Mapping[str, Any] = field(default_factory=dict)
-    """Keys that are set beside that request."""
+    """The keys to set at the top level of the execution's data."""
 
     def complete(self, validated: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the execution's first data. A restart saves no snapshot."""
+        """Build the execution's initial data from the validated input. A restart saves no
+        snapshot."""
         data = {**validated, "request": {**validated["request"], **self.overrides}, **self.more}
         if RESTART in self.overrides:
             data.pop("snapshot", None)
@@ -55,50 +56,56 @@ class Translated:
 
 
 def translate(
-    given: Any, services: Sequence[str], restartable: Sequence[str], *, automatic: bool
+    execution_input: Any, services: Sequence[str], restartable: Sequence[str], *, automatic: bool
 ) -> Translated:
     """Translate an execution's input. ``restartable``: those ``services`` that the operator may
     restart alone. Raises ``InvalidRequest``."""
-    if isinstance(given, dict) and RESTART in given:
-        return _translate_restart(dict(given), services if given.get(DUE) else restartable)
-    if isinstance(given, dict) and FOLLOW in given:
-        return _translate_follow(dict(given), automatic=automatic)
-    return Translated(given)
+    if isinstance(execution_input, dict) and RESTART in execution_input:
+        return _translate_restart(
+            dict(execution_input), services if execution_input.get(DUE) else restartable
+        )
+    if isinstance(execution_input, dict) and FOLLOW in execution_input:
+        return _translate_follow(dict(execution_input), automatic=automatic)
+    return Translated(execution_input)
 
 
-def _translate_follow(given: dict[str, Any], *, automatic: bool) -> Translated:
-    """Translate a request to follow. A freeze cannot refuse what has begun, and holds the nodes."""
-    if given.pop(FOLLOW) is not True or given.keys() & _NAME_A_VERSION:
+def _translate_follow(execution_input: dict[str, Any], *, automatic: bool) -> Translated:
+    """Translate a ``follow`` request. ECS has already begun, so validation bypasses any freeze. The
+    original setting is then restored, so that the freeze still holds the nodes."""
+    if (
+        execution_input.pop(FOLLOW) is not True
+        or execution_input.keys() & _KEYS_INCOMPATIBLE_WITH_FOLLOW
+    ):
         raise InvalidRequest(
             "follow: must be true, and cannot be combined with a version to deploy"
         )
-    overrides = {"overrideFreeze": given.get("overrideFreeze", ""), FOLLOW: True}
+    overrides = {"overrideFreeze": execution_input.get("overrideFreeze", ""), FOLLOW: True}
     if automatic:  # two reconcilers may each have started one
         overrides["whenBusy"] = SKIP
-    return Translated({"overrideFreeze": FOLLOW, **given}, overrides, {FOLLOW: True})
+    return Translated({"overrideFreeze": FOLLOW, **execution_input}, overrides, {FOLLOW: True})
 
 
-def _translate_restart(given: dict[str, Any], services: Sequence[str]) -> Translated:
+def _translate_restart(execution_input: dict[str, Any], services: Sequence[str]) -> Translated:
     """Translate a request to restart a service.
 
     It deploys nothing new, and the node may be why an alarm fires or a snapshot fails. So no alarm,
     approval, freeze or snapshot holds it up. The reconciler adds ``"due"``: task → why AWS is going
     to stop it. It has waited for a freeze or an approval by then.
     """
-    service = given.pop(RESTART)
-    due = given.pop(DUE, {})
+    service = execution_input.pop(RESTART)
+    due = execution_input.pop(DUE, {})
     if not isinstance(due, dict) or any(why not in list(ReplacementReason) for why in due.values()):
         raise InvalidRequest(f"{DUE}: is reserved for the guard. Remove this key")
     overrides = {"overrideFreeze": "", "ignoreAlarms": True, RESTART: service}
-    if due and given.pop(SKIP_BAKE, None) is True:
+    if due and execution_input.pop(SKIP_BAKE, None) is True:
         overrides[SKIP_BAKE] = True
-    if service not in services or given.keys() - {"description", "initiator"}:
+    if service not in services or execution_input.keys() - {"description", "initiator"}:
         raise InvalidRequest(
             f"restart: must be one of cluster.services ({', '.join(services) or 'none'}), and can "
             "only be combined with description and initiator"
         )
     return Translated(
-        {"overrideFreeze": RESTART, "approval": False, **given}, overrides, {DUE: due}
+        {"overrideFreeze": RESTART, "approval": False, **execution_input}, overrides, {DUE: due}
     )
 
 
@@ -108,23 +115,25 @@ def is_automatic(data: DeployState) -> bool:
 
 
 def goes_back(request: Request) -> bool:
-    """Whether the operator asks for a version that has served."""
+    """Whether the operator requests a version that has run before."""
     return request.as_served or request.task_definition == PREVIOUS
 
 
 def is_repair_by_request(data: DeployState) -> bool:
-    """Whether the request itself needs no healthy cluster: ECS has begun already, it restarts a
-    node, or it goes back."""
+    """Whether this kind of request needs no healthy cluster: a ``follow``, a restart or a
+    rollback."""
     return bool(data.data.get(FOLLOW) or data.request.restart) or goes_back(data.request)
 
 
 def awaits_fix(state: GuardState, services: Services) -> bool:
-    """Whether any request counts as a repair: a deployment is held, or has failed late."""
+    """Whether every request counts as a repair, because a deployment is held or failed shortly
+    after finishing."""
     return bool(state.record and state.record.holds(services)) or state.has_failed_late
 
 
 def requested(data: DeployState, firing: Mapping[str, float]) -> Requested:
-    """Return the event with which an execution begins its deployment. ``firing``: alarm → since."""
+    """Build the event that begins an execution's deployment. ``firing`` maps each firing alarm to
+    the time when it started."""
     lacks_snapshot = "no snapshot was saved" if data.snapshot else ""
     return Requested(
         execution=data.execution.id,
@@ -141,41 +150,42 @@ def requested(data: DeployState, firing: Mapping[str, float]) -> Requested:
 
 
 def overrules(data: DeployState) -> list[Overrule]:
-    """Return what an operator's request overrules, for the log. A restart's keys are our own."""
+    """Return an action that logs each safeguard that the operator's request overrides. Restarts and
+    automatic requests have none, because the guard sets their options."""
     request = data.request
     if request.restart or is_automatic(data):
         return []
-    asked = {
+    options = {
         "resume": data.data.get(FOLLOW),
         "skip baking": request.skip_bake,
         "ignore alarms": request.ignore_alarms or request.ignore_firing_alarms,
     }
-    own = id_for(data.execution.id)
+    deployment_id = id_for(data.execution.id)
     actions = [
-        Overrule(how, node=own, why=request.description)
-        for how, is_asked in asked.items()
-        if is_asked
+        Overrule(option, node=deployment_id, why=request.description)
+        for option, is_set in options.items()
+        if is_set
     ]
     if request.override_freeze:
-        actions.append(Overrule("override freeze", node=own, why=request.override_freeze))
+        actions.append(Overrule("override freeze", node=deployment_id, why=request.override_freeze))
     return actions
 
 
 def is_followed_by(record: DeploymentRecord, execution: LastExecution, now: float) -> bool:
-    """Whether the execution of a deployment runs. A new one may not be listed yet."""
+    """Whether the deployment's execution is running, or may be too new to be listed."""
     return execution.running or (not execution.arn and now - record.began < LAG_SECONDS)
 
 
-def promises(record: DeploymentRecord, situation: TransitionContext) -> dict[str, Any]:
-    """Return what the message about its start says of a deployment."""
-    is_forbidden = record.started_externally and not situation.roll_back_others
+def promises(record: DeploymentRecord, context: TransitionContext) -> dict[str, Any]:
+    """Return the details for the notification that a deployment has started."""
+    is_rollback_forbidden = record.started_externally and not context.roll_back_others
     bakes = not (record.rolls_back or record.baked or Rule.BAKING in record.skips)
     return {
         "services": list(record.own_targets),
         "restores": record.rolls_back,
         "adoptsLeftovers": True,
         "pausedBy": record.paused_by,
-        "heldIfBad": is_forbidden or not record.has_way_back(situation.services),
-        "converts": any(converts(record, service, situation) for service in situation.services),
-        "bakeSeconds": situation.bake_seconds if bakes else 0,
+        "heldIfBad": is_rollback_forbidden or not record.has_way_back(context.services),
+        "converts": any(converts(record, service, context) for service in context.services),
+        "bakeSeconds": context.bake_seconds if bakes else 0,
     }

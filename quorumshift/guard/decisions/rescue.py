@@ -40,14 +40,15 @@ RESCUED = "The cluster is down, and this node's data is on a persistent volume."
 
 
 def is_due(poll: PollState) -> bool:
-    """Whether the outage has outlasted an election, and ECS could show the last release."""
+    """Whether the outage has outlasted an election, and ECS has had time to show the last
+    release."""
     releases = [step.at for step in poll.steps[-1:] if step.kind is StepKind.RELEASE]
     return poll.at - max([poll.memory.down_since or poll.at, *releases]) >= LASTING_SECONDS
 
 
-def gate_against_rescue(progress: GateContext) -> Gate | None:
+def gate_against_rescue(context: GateContext) -> Gate | None:
     """Return the first gate that applies even in an outage, such as a pause or an approval."""
-    gates = closed_gates(progress, ())
+    gates = closed_gates(context, ())
     return next((gate for gate in gates if not RULES[gate.rule].lets_fix_in), None)
 
 
@@ -82,7 +83,7 @@ def release_broken_node(observation: Observation, services: Sequence[ServiceTask
     """Release a broken node for a rollback or a restart. A node that still responds is kept,
     because its replacement might not start."""
     cluster = observation.facts.observation
-    if _unprotected_tasks(observation):
+    if _find_unprotected_tasks(observation):
         return None  # a replacement gets its lock once it responds
     return _release_first(known_broken(cluster, observation.services), observation, services)
 
@@ -127,7 +128,7 @@ def _have_started(new: Collection[Node], observation: Observation) -> bool:
     )
 
 
-def _unprotected_tasks(observation: Observation) -> set[str]:
+def _find_unprotected_tasks(observation: Observation) -> set[str]:
     now = observation.at
     return {
         node.task
@@ -141,7 +142,7 @@ def _release_first(
 ) -> Step | None:
     """Release the first outdated candidate with a volume, unless a node is still being replaced."""
     outdated = {task for service in services for task in service.outdated}
-    is_stopping = outdated & _unprotected_tasks(observation)
+    is_stopping = outdated & _find_unprotected_tasks(observation)
     if is_stopping or any(len(service.tasks) < max(1, service.desired) for service in services):
         return None
     allowed = {service.name for service in services if service.may_retire}

@@ -1,4 +1,4 @@
-"""Adds the result of an action or of an event to what the loop knows."""
+"""Updates the loop's context with the result of an action or an event."""
 
 from __future__ import annotations
 
@@ -27,46 +27,46 @@ from quorumshift.guard.model.loop_context import LoopContext, Notes
 from quorumshift.guard.model.poll_state import MOST_ITEMS, Compared, DoneStep
 
 
-def after_event(known: LoopContext, applied: Applied) -> LoopContext:
-    """Return the knowledge after an event. An execution keeps the new record in its cache."""
-    cache = known.poll.cache
+def after_event(context: LoopContext, applied: Applied) -> LoopContext:
+    """Add an applied event to the context. An execution also caches the updated record."""
+    cache = context.poll.cache
     return replace(
-        known, applied=applied, poll=replace(known.poll, cache=cache and applied.kept_in(cache))
+        context, applied=applied, poll=replace(context.poll, cache=cache and applied.kept_in(cache))
     )
 
 
-def after_action(known: LoopContext, action: Action, result: Result) -> LoopContext:
-    """Return the knowledge after an action."""
-    notes = known.notes
-    poll = known.poll
+def after_action(context: LoopContext, action: Action, result: Result) -> LoopContext:
+    """Add an action's value or error to the context, for later duties and rounds to use."""
+    notes = context.notes
+    poll = context.poll
     match action:
         case TakeStep() if result.error:
-            return _after_failed_step(known, action, result.error)
+            return _record_failed_step(context, action, result.error)
         case TakeStep():
-            return _after_step(known, action, result.at)
+            return _record_step(context, action, result.at)
         case RenewLocks(node=service) if result.error and service:
             notes = replace(notes, failed=(*notes.failed, str(result.error)))
         case Append() | AddEvidence() if result.error:
             cache = poll.cache and pacing.without_table(poll.cache, result.at)
-            return replace(known, poll=replace(poll, cache=cache))
+            return replace(context, poll=replace(poll, cache=cache))
         case Append(value=Identity() as identity):
             poll = replace(poll, cache=poll.cache and replace(poll.cache, identity=identity))
-            return replace(known, poll=poll).with_input(LoopContext.identity, identity)
+            return replace(context, poll=poll).with_input(LoopContext.identity, identity)
         case CompareCopies() if result.value:
             copies = Compared.after(
-                poll.memory.copies, result.value, known.observation.facts, result.at
+                poll.memory.copies, result.value, context.observation.facts, result.at
             )
             return replace(
-                known,
+                context,
                 poll=replace(poll, memory=replace(poll.memory, copies=copies)),
                 next_round_seconds=0,
             )
         case _:
-            notes = _notes_after(notes, action, result)
-    return known.with_notes(notes)
+            notes = _update_notes(notes, action, result)
+    return context.with_notes(notes)
 
 
-def _notes_after(notes: Notes, action: Action, result: Result) -> Notes:
+def _update_notes(notes: Notes, action: Action, result: Result) -> Notes:
     """Note the value of an action that a later duty, or the invocation's result, needs."""
     match action:
         case Append(journal=Journal.DONE):
@@ -77,39 +77,42 @@ def _notes_after(notes: Notes, action: Action, result: Result) -> Notes:
             return replace(notes, unstored_check=result.value)
         case Deploy():
             return replace(notes, deployed={action.node: result.value})
-        case ClaimTurn():  # a write that has failed may be stored, and then the others rely on us
+        case ClaimTurn():  # a failed write may have been stored, so others may rely on us
             return replace(notes, has_turn=bool(result.value or result.error))
         case Bootstrap():
             return replace(notes, no_cluster=result.value)
     return notes
 
 
-def _after_step(known: LoopContext, action: TakeStep, at: float) -> LoopContext:
+def _record_step(context: LoopContext, action: TakeStep, at: float) -> LoopContext:
     """Add the step to the poll, unless it only repeats one that ECS or Raft does not show yet."""
-    steps = known.poll.steps
-    done = DoneStep(
+    steps = context.poll.steps
+    done_step = DoneStep(
         at,
         action.step.kind,
         action.step.address,
         action.why,
         action.node,
-        known.decision.move.rescues,
+        context.decision.move.rescues,
     )
-    if steps and replace(steps[-1], at=at) == done:
-        return replace(known, next_round_seconds=pacing.pause_after(steps[-1], at))
+    if steps and replace(steps[-1], at=at) == done_step:
+        return replace(context, next_round_seconds=pacing.pause_after(steps[-1], at))
     return replace(
-        known, poll=replace(known.poll, steps=(*steps, done)[-MOST_ITEMS:]), next_round_seconds=0
+        context,
+        poll=replace(context.poll, steps=(*steps, done_step)[-MOST_ITEMS:]),
+        next_round_seconds=0,
     )
 
 
-def _after_failed_step(known: LoopContext, action: TakeStep, error: Exception) -> LoopContext:
-    """Note why the step has failed. A refusal, or a failure that lasts, gets its rule."""
+def _record_failed_step(context: LoopContext, action: TakeStep, error: Exception) -> LoopContext:
+    """Record why a step failed, and schedule a retry. A refusal or a persistent failure is reported
+    under ``Rule.STEP_REFUSED``, and retried more slowly."""
     why = f"{action.step.kind} {action.node} failed: {error}"
-    known = known.with_notes(replace(known.notes, failed=(*known.notes.failed, why)))
-    poll = replace(known.poll, waits_for=why)
+    context = context.with_notes(replace(context.notes, failed=(*context.notes.failed, why)))
+    poll = replace(context.poll, waits_for=why)
     is_lasting = action.cluster.at - poll.memory.progress_at >= pacing.LONGEST_POLL
     if is_lasting or isinstance(error, ChangeRefused):
         return replace(
-            known, poll=replace(poll, rule=Rule.STEP_REFUSED), next_round_seconds=pacing.BUSY
+            context, poll=replace(poll, rule=Rule.STEP_REFUSED), next_round_seconds=pacing.BUSY
         )
-    return replace(known, poll=poll, next_round_seconds=pacing.RETRY)
+    return replace(context, poll=poll, next_round_seconds=pacing.RETRY)

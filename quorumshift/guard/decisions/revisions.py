@@ -21,8 +21,11 @@ from quorumshift.guard.model.versions import Versions
 
 
 def wanted_revisions(data: DeployState, services: Services) -> Mapping[str, str | Register]:
-    """Return the revision of each service that a request deploys. The request is for the first one.
-    The others get its image, unless revisions were registered for them beside that one."""
+    """Return the revision to deploy or register for each service.
+
+    The request describes the first service. The other services get its image, unless revisions have
+    already been registered for them.
+    """
     first, *others = services
     revision = data.revision
     if data.data.get(FOLLOW):
@@ -30,13 +33,14 @@ def wanted_revisions(data: DeployState, services: Services) -> Mapping[str, str 
     if data.request.restart:
         return {data.request.restart: revision.new}
     if revision.other_revisions:
-        back = {first.name: revision.new, **revision.other_revisions}
-        return {name: back[name] for name in revision.setups or back}
+        registered = {first.name: revision.new, **revision.other_revisions}
+        return {name: registered[name] for name in revision.setups or registered}
     wanted: dict[str, str | Register] = {first.name: revision.new}
     for service in others:
-        own = service.primary.revision
+        current_revision = service.primary.revision
         wanted[service.name] = RegisterWithImage(
-            own, image_of=own if revision.new == revision.old else revision.new
+            current_revision,
+            image_of=current_revision if revision.new == revision.old else revision.new,
         )
     return wanted
 
@@ -66,14 +70,15 @@ def first_deployments(
     return planned
 
 
-def _withdrawn(state: GuardState, services: Services) -> Versions:
-    """Return what a hold has taken back from its untouched services."""
+def _get_withdrawn_versions(state: GuardState, services: Services) -> Versions:
+    """Return the versions that a held deployment has withdrawn from the services whose nodes it
+    hadn't replaced."""
     return state.record.withdrawn if state.record and state.record.holds(services) else {}
 
 
 def updated_by_tool(state: GuardState, services: Services) -> list[ServiceState]:
     """Return the services that somebody else has updated so far."""
-    names = state.changed(services).keys() - _withdrawn(state, services).keys()
+    names = state.changed(services).keys() - _get_withdrawn_versions(state, services).keys()
     return select(services, names)
 
 
@@ -94,61 +99,71 @@ def newly_updated(
 def followed_change(
     state: GuardState, services: Services, *, automatic: bool
 ) -> tuple[str, str | Register]:
-    """Return the old and the new revision of the first service that somebody else deploys. Only the
-    operator goes on with a bad version."""
+    """Return the old and new revisions of the first service that another tool is deploying. An
+    ``automatic`` execution prefers services whose deployment hasn't failed, because only the
+    operator may continue a bad version."""
     changed = state.changed(services)
-    last = state.record
+    record = state.record
     candidates = services
-    if last and last.failed_deployment_ids and not last.is_finished and automatic:
-        sound = (
-            service for service in services if service.primary.id not in last.failed_deployment_ids
+    if record and record.failed_deployment_ids and not record.is_finished and automatic:
+        not_failed = (
+            service
+            for service in services
+            if service.primary.id not in record.failed_deployment_ids
         )
         candidates = [
-            service for service in sound if service.name in changed or last.is_back(service)
+            service for service in not_failed if service.name in changed or record.is_back(service)
         ] or services
     updated = select(candidates, changed) or candidates[:1]
     # The tool may be about to replace a leftover, so prefer one of its own deployments.
-    leftovers = [*last.targets.values(), *last.rollback_deployments.values()] if last else []
+    leftovers = [*record.targets.values(), *record.rollback_deployments.values()] if record else []
     first = min(updated, key=lambda service: service.primary in leftovers)
-    new = _withdrawn(state, services).get(first.name, first.primary).revision
+    new = _get_withdrawn_versions(state, services).get(first.name, first.primary).revision
     return state.good[first.name].revision, RegisterUnpinned(new) if state.asks_for_tag(
         first
     ) else new
 
 
 def versions_beside(
-    stored: GuardState, services: Services, request: Request, revision: str
+    state: GuardState, services: Services, request: Request, revision: str
 ) -> Versions:
-    """Return the good version in which the first service ran ``revision`` (ARN). Empty unless the
-    request goes back to that."""
+    """Return every service's version from when the first service ran ``revision`` (an ARN) as its
+    good version. The result is empty unless the request returns to that version."""
     first = services[0]
     if request.has_image or request.task_definition in (None, CURRENT):
         return {}
     if (request.every_node or revision == first.primary.revision) and not goes_back(request):
         return {}
     return next(
-        (one for one in stored.ways_back(services) if one[first.name].revision == revision), {}
+        (
+            versions
+            for versions in state.ways_back(services)
+            if versions[first.name].revision == revision
+        ),
+        {},
     )
 
 
 def edits_first_service(
-    stored: GuardState, services: Services, request: Request, revision: str
+    state: GuardState, services: Services, request: Request, revision: str
 ) -> bool:
     """Whether the request names a ``revision`` (ARN) whose settings other services may lack."""
     if len(services) == 1 or request.task_definition in (None, CURRENT):
         return False
-    return not versions_beside(stored, services, request, revision)
+    return not versions_beside(state, services, request, revision)
 
 
 def changing(services: Services, versions: Versions) -> list[str]:
     """Return the services that a rollback to these versions deploys."""
-    kept = {
-        one.name for one in services if one.name in versions and one.runs_only(versions[one.name])
+    unchanged = {
+        service.name
+        for service in services
+        if service.name in versions and service.runs_only(versions[service.name])
     }
-    return [one.name for one in services if one.name not in kept]
+    return [service.name for service in services if service.name not in unchanged]
 
 
-def previous(stored: GuardState, services: Services) -> str:
-    """Return the first service's revision (ARN) in the version that a rollback deploys; empty: none
-    is stored."""
-    return next((one[services[0].name].revision for one in stored.ways_back(services)), "")
+def previous(state: GuardState, services: Services) -> str:
+    """Return the revision ARN that a rollback deploys to the first service, or an empty string if
+    none is stored."""
+    return next((versions[services[0].name].revision for versions in state.ways_back(services)), "")

@@ -26,12 +26,12 @@ def send_back(
     *,
     has_twins: bool,
 ) -> Abandon | Deploy | None:
-    """Return the action that sends a service back; ``None``: it heads for the good version.
-    ``percentages``: the parameters that would make its percentages safe.
+    """Return the action that rolls a service back, or ``None`` if it's already heading for the good
+    version. ``percentages`` holds any parameters needed to make its deployment percentages safe.
 
-    ECS's own rollback keeps the tasks that still run the good version, and their digests. A
-    deployment restarts them, but it can also correct percentages with which the rollback itself
-    would lose the quorum: whoever deployed may have reset them.
+    ECS's built-in rollback (``Abandon``) keeps the tasks that still run the good version, and their
+    digests. A ``Deploy`` restarts them, but can also correct percentages that would make the
+    rollback lose the quorum. Whoever deployed may have reset those.
     """
     good = record.good(service.name)
     is_bad = service.primary.id in record.failed_deployment_ids
@@ -64,8 +64,10 @@ def attempts(
     for omitted in service_settings.omissions(
         deploy.parameters, restores_revision=restores_revision
     ):
-        kept = {name: value for name, value in deploy.parameters.items() if name not in omitted}
-        planned.append((replace(deploy, parameters=kept), omitted))
+        parameters = {
+            name: value for name, value in deploy.parameters.items() if name not in omitted
+        }
+        planned.append((replace(deploy, parameters=parameters), omitted))
     return planned
 
 

@@ -28,16 +28,22 @@ from quorumshift.guard.model.state import GuardState
 
 @dataclass(frozen=True, slots=True)
 class Routine:
-    """``after_error``: returns the knowledge with which the last duty goes on after AWS has failed;
-    ``None``: the error is raised. ``takes_steps``: whether ``WITHOUT_TABLE`` follows then."""
+    """The duties of one kind of invocation, and how it handles an AWS error.
+
+    ``after_error``: returns the context with which the last duty continues, or ``None`` to raise
+    the error.
+    ``takes_steps``: whether ``WITHOUT_TABLE`` runs after such an error.
+    """
 
     duties: tuple[Duty, ...]
-    after_error: Callable[[LoopContext, Exception], LoopContext | None] = lambda known, error: None
+    after_error: Callable[[LoopContext, Exception], LoopContext | None] = lambda context, error: (
+        None
+    )
     takes_steps: bool = True
 
 
-_CARRY_OUT = (steps.take_step, steps.renew_locks, steps.compare_copies, steps.store_members)
-_KEEP_STATE = (
+_STEP_DUTIES = (steps.take_step, steps.renew_locks, steps.compare_copies, steps.store_members)
+_STATE_DUTIES = (
     reports.report_unlock,
     reconciler.update_state,
     reports.report_late_failure,
@@ -53,7 +59,7 @@ POLL = Routine(
         deployment.outdate_snapshot,
         deployment.roll_back_stragglers,
         deployment.unpin_services,
-        *_CARRY_OUT,
+        *_STEP_DUTIES,
         deployment.check_new_node,
         deployment.store_check,
         warnings.ask_for_approval,
@@ -72,10 +78,10 @@ POLL = Routine(
 REPAIR = Routine(
     (
         repair.start_successor,
-        *_KEEP_STATE,
+        *_STATE_DUTIES,
         all_clear.report_end_of_outage,
         repair.decide_or_end,
-        *_CARRY_OUT,
+        *_STEP_DUTIES,
         repair.report_lasting_outage,
         reports.report_no_ready_node,
         repair.repair_again_or_return,
@@ -83,7 +89,7 @@ REPAIR = Routine(
     repair.after_error,
 )
 
-WATCH = Routine((repair.end_watch, *_KEEP_STATE, repair.watch_again))
+WATCH = Routine((repair.end_watch, *_STATE_DUTIES, repair.watch_again))
 
 EVENT = Routine(
     (
@@ -96,7 +102,7 @@ EVENT = Routine(
         reconciler.forget_emptied_cluster,
         reconciler.obey_older_acceptance,
         steps.store_members,
-        *_KEEP_STATE,
+        *_STATE_DUTIES,
         reconciler.report_lost_members,
         reconciler.undo_drain,
         unfollowed.wait_to_confirm_failure,
@@ -135,7 +141,7 @@ OBSERVE = Routine(
     ),
     takes_steps=False,
 )
-"""What a guard that only observes does in place of ``EVENT``."""
+"""Replaces ``EVENT`` in observe-only mode."""
 
 OBSERVE_ON_SCHEDULE = Routine(
     (
@@ -157,21 +163,23 @@ OBSERVE_CLOSELY = Routine(
     ),
     takes_steps=False,
 )
-"""In place of ``REPAIR`` and ``WATCH``."""
+"""Replaces ``REPAIR`` and ``WATCH`` in observe-only mode."""
 
 WITHOUT_TABLE = Routine((steps.take_shared_steps, steps.renew_locks))
-"""Needs only ECS and the nodes. It also follows each round in which a service has not answered."""
+"""Needs only ECS and the nodes, not DynamoDB. It also runs after a round in which an AWS service
+didn't respond."""
 
 
-def without_table(known: LoopContext, allowed: tuple[StepKind, ...]) -> LoopContext:
-    """Return what ``WITHOUT_TABLE`` begins with. ``allowed``: the kinds of steps that it takes."""
-    notes = Notes(allowed_steps=allowed, has_renewed=known.notes.has_renewed)
+def without_table(context: LoopContext, allowed: tuple[StepKind, ...]) -> LoopContext:
+    """Build the context for ``WITHOUT_TABLE``, with an empty state and any cached identity, so that
+    neither is read from DynamoDB. ``allowed`` lists the kinds of step that it may take."""
+    notes = Notes(allowed_steps=allowed, has_renewed=context.notes.has_renewed)
     identity = (
-        known.poll.cache.identity
-        if known.poll.cache
-        else known.inputs.get(LoopContext.identity.name)
+        context.poll.cache.identity
+        if context.poll.cache
+        else context.inputs.get(LoopContext.identity.name)
     )
-    known = known.next_round().with_notes(notes)
-    return known.with_input(LoopContext.state, GuardState()).with_input(
+    context = context.next_round().with_notes(notes)
+    return context.with_input(LoopContext.state, GuardState()).with_input(
         LoopContext.identity, identity
     )

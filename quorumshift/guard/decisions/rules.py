@@ -1,7 +1,7 @@
-"""The table of the rules that make a due node wait. The manual explains each by the same name.
+"""Defines the rules that delay a node's replacement. The manual explains each under the same name.
 
-A rule for all nodes is a *gate*: ``gates`` finds the first one that holds. ``nodes`` then asks the
-rules for one node, and has the gate's turn among them. The order of the rows is that order.
+A rule for all nodes is a *gate*, and ``gates`` finds the first that applies. ``due_nodes`` then
+evaluates that gate together with the per-node rules, in the order of the table.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class During(Flag):
-    """When a gate is asked. ``IDLE``: no execution follows a deployment."""
+    """When a gate applies. ``IDLE`` means that no execution is tracking a deployment."""
 
     IDLE = auto()
     DEPLOYMENT = auto()
@@ -31,32 +31,32 @@ class During(Flag):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """What is known of every rule."""
+    """The properties that every rule has."""
 
     risk: str = ""
-    """What ``resume --skip`` risks. Empty: the rule cannot be skipped."""
+    """The risk of ``resume --skip``, or an empty string if the rule can't be skipped."""
     undoes_swap: bool = False
     """A swap that has begun is undone. Otherwise it is finished."""
     until_deadline: bool = False
-    """Its wait counts against no node's time. Only the deadline ends it, with a hold."""
+    """The wait doesn't count towards the node timeout. At the deadline, the deployment is held."""
     at_deadline: str = ""
-    """What that hold says in place of the rule's sentence."""
+    """The reason to report at the deadline, instead of the rule's sentence."""
     lets_fix_in: bool = False
-    """It does not hold the fix of an outage."""
+    """The rule doesn't block a fix during an outage."""
     spares_broken: bool = False
-    """It holds no node that is broken, or likely to fail."""
+    """The rule doesn't hold nodes that are broken or likely to fail."""
     judges_version: bool = False
-    """It holds no broken node whose place a healthy new one has taken."""
+    """The rule doesn't hold a broken node if a healthy new node has taken its place."""
     tasks_rest: bool = False
     """No task is expected to change meanwhile, so an invocation describes them only once."""
     is_slow: bool = False
-    """It lasts minutes or more, so the polls come less often, and ``plan`` shows it."""
+    """The wait lasts minutes or more, so the guard polls less often, and ``plan`` shows it."""
     phase: Phase = Phase.REPLACING
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForAllNodes(Row):
-    """A gate. ``sentence`` is asked only if it ``holds``."""
+    """A gate. ``sentence`` explains the wait, and is called only if ``holds`` is true."""
 
     holds: Callable[[GateContext], object]
     sentence: Callable[[GateContext], str]
@@ -65,50 +65,50 @@ class ForAllNodes(Row):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForOneNode(Row):
-    """A rule for one due node. Its sentence is what the cluster lacks, which ``nodes`` words."""
+    """A rule for one due node. ``wait_reasons`` explains the wait."""
 
     holds: Callable[[ReplacementPlanner, Node], object]
 
 
 RULES: dict[Rule, Row] = {
-    Rule.TWINS: ForOneNode(holds=lambda cluster, _: cluster.has_twins()),
-    Rule.CLUSTER_UNKNOWN: ForOneNode(holds=lambda cluster, _: not cluster.known),
+    Rule.TWINS: ForOneNode(holds=lambda planner, _: planner.has_twins()),
+    Rule.CLUSTER_UNKNOWN: ForOneNode(holds=lambda planner, _: not planner.known),
     Rule.SERVICE_MISSING: ForAllNodes(
-        holds=lambda progress: progress.observation.missing,
-        sentence=lambda progress: (
-            f"ECS service {and_list(progress.observation.missing)} no longer exists."
+        holds=lambda context: context.observation.missing,
+        sentence=lambda context: (
+            f"ECS service {and_list(context.observation.missing)} no longer exists."
         ),
         during=During.IDLE,
         undoes_swap=True,
     ),
     Rule.BAD_VERSION: ForAllNodes(
-        holds=lambda progress: progress.poll.memory.fault,
-        sentence=lambda progress: progress.why_bad,
+        holds=lambda context: context.poll.memory.fault,
+        sentence=lambda context: context.why_bad,
         during=During.DEPLOYMENT | During.ROLLBACK,
         undoes_swap=True,
         judges_version=True,
     ),
     Rule.UNLOCKED: ForAllNodes(
-        holds=lambda progress: progress.nodes_left and progress.unlock_text,
-        sentence=lambda progress: (
-            f"{progress.unlock_text} Run `quorumshift resume` to restore the locks."
+        holds=lambda context: context.nodes_left and context.unlock_text,
+        sentence=lambda context: (
+            f"{context.unlock_text} Run `quorumshift resume` to restore the locks."
         ),
         during=During.DEPLOYMENT | During.ROLLBACK,
     ),
     Rule.HELD: ForAllNodes(
-        holds=lambda progress: progress.held_deployment,
-        sentence=lambda progress: f"Deployment {progress.held_deployment} is held.",
+        holds=lambda context: context.held_deployment,
+        sentence=lambda context: f"Deployment {context.held_deployment} is held.",
         during=During.IDLE,
         undoes_swap=True,
     ),
     Rule.NOT_FOLLOWED: ForAllNodes(
-        holds=lambda progress: progress.why_not_followed,
-        sentence=lambda progress: progress.why_not_followed,
+        holds=lambda context: context.why_not_followed,
+        sentence=lambda context: context.why_not_followed,
         during=During.IDLE | During.DEPLOYMENT | During.ROLLBACK,
         undoes_swap=True,
     ),
     Rule.STABILISING: ForAllNodes(
-        holds=lambda progress: not progress.is_stable,
+        holds=lambda context: not context.is_stable,
         sentence=lambda _: "Waiting for the cluster to stabilize.",
         during=During.IDLE | During.DEPLOYMENT | During.ROLLBACK,
         risk="a node could be stopped right after an election, or while another node is flapping",
@@ -116,16 +116,16 @@ RULES: dict[Rule, Row] = {
         tasks_rest=True,
     ),
     Rule.CHECKS: ForAllNodes(
-        holds=lambda progress: progress.unchecked,
-        sentence=lambda progress: f"Running checks on {progress.unchecked[0].address}.",
+        holds=lambda context: context.unchecked,
+        sentence=lambda context: f"Running checks on {context.unchecked[0].address}.",
         during=During.DEPLOYMENT | During.ROLLBACK,
         risk="your [[checks]] will not run on the new nodes",
         lets_fix_in=True,
         judges_version=True,
     ),
     Rule.BAKING: ForAllNodes(
-        holds=lambda progress: progress.why_baking,
-        sentence=lambda progress: progress.why_baking,
+        holds=lambda context: context.why_baking,
+        sentence=lambda context: context.why_baking,
         during=During.DEPLOYMENT | During.ROLLBACK,
         risk="a version that takes a few minutes to fail could reach every node first",
         lets_fix_in=True,
@@ -135,9 +135,9 @@ RULES: dict[Rule, Row] = {
         is_slow=True,
     ),
     Rule.PAUSED: ForAllNodes(
-        holds=lambda progress: progress.nodes_left and progress.paused_by,
-        sentence=lambda progress: (
-            f"Paused by {progress.paused_by}. Run `quorumshift resume` to continue."
+        holds=lambda context: context.nodes_left and context.paused_by,
+        sentence=lambda context: (
+            f"Paused by {context.paused_by}. Run `quorumshift resume` to continue."
         ),
         during=During.DEPLOYMENT | During.ROLLBACK,
         until_deadline=True,
@@ -145,9 +145,9 @@ RULES: dict[Rule, Row] = {
         is_slow=True,
     ),
     Rule.APPROVAL: ForAllNodes(
-        holds=lambda progress: progress.nodes_left and progress.unapproved,
-        sentence=lambda progress: (
-            f"Waiting for `quorumshift approve` {place_of(progress.unapproved[0])}."
+        holds=lambda context: context.nodes_left and context.unapproved,
+        sentence=lambda context: (
+            f"Waiting for `quorumshift approve` {place_of(context.unapproved[0])}."
         ),
         until_deadline=True,
         at_deadline="it was never approved",
@@ -156,8 +156,8 @@ RULES: dict[Rule, Row] = {
         phase=Phase.WAITING_FOR_APPROVAL,
     ),
     Rule.FREEZE: ForAllNodes(
-        holds=lambda progress: progress.nodes_left and progress.is_frozen,
-        sentence=lambda progress: progress.observation.frozen,
+        holds=lambda context: context.nodes_left and context.is_frozen,
+        sentence=lambda context: context.observation.frozen,
         risk="nodes will be replaced during the freeze",
         until_deadline=True,
         lets_fix_in=True,
@@ -166,28 +166,28 @@ RULES: dict[Rule, Row] = {
         phase=Phase.FROZEN,
     ),
     Rule.SNAPSHOT: ForAllNodes(
-        holds=lambda progress: progress.nodes_left and progress.why_no_snapshot,
-        sentence=lambda progress: f"Waiting for a snapshot: {progress.why_no_snapshot}.",
+        holds=lambda context: context.nodes_left and context.why_no_snapshot,
+        sentence=lambda context: f"Waiting for a snapshot: {context.why_no_snapshot}.",
         risk="you will have no snapshot from before this deployment",
         lets_fix_in=True,
         spares_broken=True,
         is_slow=True,
     ),
     Rule.PROTECTED_BY_OTHERS: ForOneNode(
-        holds=lambda cluster, node: cluster.is_protected_by_others(node)
+        holds=lambda planner, node: planner.is_protected_by_others(node)
     ),
-    Rule.ONE_AT_A_TIME: ForOneNode(holds=lambda cluster, node: cluster.is_behind_another(node)),
-    Rule.SUCCESSOR_NOT_READY: ForOneNode(holds=lambda cluster, node: cluster.lacks_successor(node)),
-    Rule.LOCKS_MISSING: ForOneNode(holds=lambda cluster, node: cluster.lacks_locks(node)),
+    Rule.ONE_AT_A_TIME: ForOneNode(holds=lambda planner, node: planner.is_behind_another(node)),
+    Rule.SUCCESSOR_NOT_READY: ForOneNode(holds=lambda planner, node: planner.lacks_successor(node)),
+    Rule.LOCKS_MISSING: ForOneNode(holds=lambda planner, node: planner.lacks_locks(node)),
     Rule.COPY_ALARM: ForOneNode(
-        holds=lambda cluster, node: cluster.why_alarm_keeps(node),
+        holds=lambda planner, node: planner.why_alarm_keeps(node),
         risk="a node with intact data could be replaced while another node's data is damaged",
     ),
     Rule.NO_ROOM: ForOneNode(
-        holds=lambda cluster, node: cluster.why_no_room(node),
+        holds=lambda planner, node: planner.why_no_room(node),
         risk="a node could be replaced while another node is out of storage",
     ),
-    Rule.QUORUM_NEEDS_IT: ForOneNode(holds=lambda cluster, node: cluster.is_needed(node)),
+    Rule.QUORUM_NEEDS_IT: ForOneNode(holds=lambda planner, node: planner.is_needed(node)),
     # These hold a step, and not a node: see ``copies`` and ``results``.
     Rule.COPIES_UNKNOWN: Row(
         risk=(
@@ -212,8 +212,8 @@ def row_of(rule: Rule | None) -> Row:
     return RULES[rule] if rule else _NO_RULE
 
 
-def place_of(pause: ApprovalPoint) -> str:
+def place_of(point: ApprovalPoint) -> str:
     """Say where a rolling deployment waits for this approval."""
     return (
-        "before replacing the first node" if pause is TRAFFIC else "after replacing the first node"
+        "before replacing the first node" if point is TRAFFIC else "after replacing the first node"
     )

@@ -1,10 +1,11 @@
-"""Decides when a deployment saves a snapshot, and what a failure means.
+"""Decides when a deployment saves a snapshot, and how a failure is handled.
 
-The first one is saved before the deployment begins. If the first node then waits for an approval,
-a pause or a freeze, it is saved again when that ends.
+The snapshot is saved before the deployment begins. If the first node then waits for an approval, a
+pause or a freeze, it's saved again when the wait ends.
 
-A failure refuses only a request to a healthy cluster. What ECS has begun waits for its snapshot
-under a rule, and so does the fix of an outage. That rule holds no broken node.
+A failure rejects only a request to deploy to a healthy cluster. A deployment that ECS has already
+begun, or a fix for an outage, waits under the ``snapshot`` rule instead. That rule doesn't hold
+broken nodes.
 """
 
 from __future__ import annotations
@@ -26,35 +27,36 @@ _RETRY_SECONDS = 120.0
 def keeps_earlier_snapshot(
     data: DeployState, state: GuardState, services: Services, now: float
 ) -> bool:
-    """Whether an earlier deployment has saved the data, and a node has had its change since. Then
-    that snapshot is the one to keep."""
-    last = state.record
+    """Whether to rely on the previous deployment's snapshot instead of saving a new one. This
+    applies if a node has already run that deployment's change, so only the earlier snapshot
+    predates it."""
+    record = state.record
     if (
-        not last
-        or last.lacks_snapshot
+        not record
+        or record.lacks_snapshot
         or not (is_repair_by_request(data) or awaits_fix(state, services))
     ):
         return False
-    if not last.is_finished:
+    if not record.is_finished:
         return any(
             state.good[service.name].differs(task.version)
             for service in services
             for task in service.tasks
         )
     return (
-        last.started_externally
+        record.started_externally
         and earlier_part(state, services, state.changed(services), now) is not None
     )
 
 
 def snapshot_action(data: DeployState, seconds: float) -> SaveSnapshot:
     """Return the action that saves the execution's snapshot. A second one overwrites the first."""
-    is_sick = data.verification and data.verification.decision != Decision.PROCEED
+    is_unhealthy = data.verification and data.verification.decision != Decision.PROCEED
     return SaveSnapshot(
         f"{data.execution.start_time[:10]}/{data.execution.name}.db",
         seconds,
         why="No node has been replaced yet.",
-        may_fail=bool(data.deployment.id or data.data.get(FOLLOW) or is_sick),
+        may_fail=bool(data.deployment.id or data.data.get(FOLLOW) or is_unhealthy),
     )
 
 

@@ -33,21 +33,21 @@ _COMMANDS = {
 }
 
 
-def is_outage(observation: Observation, memory: PollHistory) -> bool:
+def is_outage(observation: Observation, history: PollHistory) -> bool:
     """Whether the cluster rejects writes, or has been down for longer than an election takes."""
     now = observation.at
-    is_down = now - (memory.down_since or now) >= LASTING_SECONDS
-    return is_down or stays_unready(memory, now) or bool(alarms(observation.facts.observation))
+    is_down = now - (history.down_since or now) >= LASTING_SECONDS
+    return is_down or stays_unready(history, now) or bool(alarms(observation.facts.observation))
 
 
-def stays_unready(memory: PollHistory, now: float) -> bool:
+def stays_unready(history: PollHistory, now: float) -> bool:
     """Whether no declared node has been ready for longer than a restart takes."""
-    return now - (memory.none_ready_since or now) >= RESTART_SECONDS
+    return now - (history.none_ready_since or now) >= RESTART_SECONDS
 
 
-def advice(observation: Observation, memory: PollHistory, gate: Gate | None, move: Move) -> str:
+def advice(observation: Observation, history: PollHistory, gate: Gate | None, move: Move) -> str:
     """Return how to unblock the deployment, or an empty string if it isn't prolonging an outage."""
-    if stays_unready(memory, observation.at):
+    if stays_unready(history, observation.at):
         # The new node may only be loading its data, so ``nextCommand`` must not offer this.
         unlocks = (
             f". If this deployment is the fix, `unlock {name}` lets it replace the next node"

@@ -1,4 +1,6 @@
-"""Remembers how the nodes have behaved, and judges whether the new version is bad.
+"""Decides whether the new version is bad, from the evidence that ``node_history`` records.
+
+A *fault* is an assessment that stops the deployment, leading to a rollback or a hold.
 
 Whatever fails ``quorumshift verify`` counts against the version once it has a member: a crash, a
 hang, the cluster's own alarm, repeated elections. So do the team's alarms and checks. Time
@@ -59,62 +61,74 @@ OF_THE_CLUSTER = ("AlarmRang", "ClusterInDanger")
 """The errors that name no task."""
 NOTHING_TO_UNDO = "the version did not change, so there is nothing to roll back to"
 MOST_ELECTIONS = 3
-"""So many while one node is replaced or bakes are too many."""
+"""This many elections during one node's replacement or bake fail the deployment."""
 MOST_SETBACKS = 2
-"""A server that its task restarts leaves no stopped task. It shows only as a setback."""
+"""This many restarts of the bake fail the deployment. A server that restarts inside its task leaves
+no stopped task, so this is the only sign of it."""
 _LOADING_SECONDS = 120.0
-"""For so long a node's last progress counts. To apply one snapshot may take a while."""
+"""How long a node counts as loading after its last progress. Applying a snapshot can take a
+while."""
 _RENEWAL_SECONDS = 180.0
-"""A lock may be short only because the setting was. By then two polls have tried to renew it."""
+"""How long a lock may stay close to expiry, which gives two polls time to renew it. It may just
+have been set with a shorter duration."""
 _READ_LOG = "Run `quorumshift report` to see the task's logs, then fix the image and deploy again."
 
 
 def is_old_version_down(
-    memory: PollHistory, observation: Observation, record: DeploymentRecord
+    history: PollHistory, observation: Observation, record: DeploymentRecord
 ) -> bool:
     """Whether the cluster is in an outage on the version that a rollback would restore.
 
     If no node responds, the guard's own network may be at fault. That only counts once the operator
     has confirmed the outage by unlocking nodes.
     """
-    if not memory.outage_is_unrelated or memory.down_since is None:
+    if not history.outage_is_unrelated or history.down_since is None:
         return False
     has_other_version = record.follows_other_version(observation.services)
     is_reachable = bool(observation.responding)
-    is_confirmed = is_reachable and observation.at - memory.down_since >= LASTING_SECONDS
+    is_confirmed = is_reachable and observation.at - history.down_since >= LASTING_SECONDS
     return not has_other_version and (is_confirmed or observation.unlock is not None)
 
 
 def find_fault(
-    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+    poll: PollState, observation: Observation, record: DeploymentRecord, settings: GuardSettings
 ) -> DeploymentAssessment | None:
-    """Return why the deployment, or its rollback, cannot go on; ``None``: it can."""
+    """Return the fault that stops the deployment or its rollback, if any. While the operator has
+    unlocked nodes, only the deadline applies."""
     if observation.unlock:
-        return _fault_if_past_deadline(poll, observation, record, limits)
+        return _check_deadline(poll, observation, record, settings)
     if record.status is not RecordStatus.RUNNING:
-        bad = first_fault(poll)  # the version has been judged, but the rollback's tasks may fail
+        version_fault = first_fault(
+            poll
+        )  # the version has been judged, but the rollback's tasks may fail
     else:
         # An irreversible version that has every node can only be finished, once it has baked.
-        final = record.is_final(observation.services) and not poll.memory.baking_task
-        bad = None if final else next(_faults_of_version(poll, observation, record, limits), None)
+        is_final = record.is_final(observation.services) and not poll.memory.baking_task
+        version_fault = (
+            None
+            if is_final
+            else next(_find_version_faults(poll, observation, record, settings), None)
+        )
     return (
-        bad
-        or _fault_if_late(poll, observation, record, limits)
-        or _fault_if_past_deadline(poll, observation, record, limits)
+        version_fault
+        or _check_node_timeout(poll, observation, record, settings)
+        or _check_deadline(poll, observation, record, settings)
     )
 
 
-def _faults_of_version(
-    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+def _find_version_faults(
+    poll: PollState, observation: Observation, record: DeploymentRecord, settings: GuardSettings
 ) -> Iterator[DeploymentAssessment]:
-    """Yield what speaks against the deployment. The first one is reported."""
-    memory = poll.memory
-    facts = observation.facts
-    since = memory.unsupported_since
-    lasting = since is not None and observation.at - since >= facts.policy.stabilisation_seconds
+    """Yield the reasons to stop the deployment, in priority order. Only the first is reported."""
+    history = poll.memory
+    analysis = observation.facts
+    since = history.unsupported_since
+    stays_unsupported = (
+        since is not None and observation.at - since >= analysis.policy.stabilisation_seconds
+    )
     if (
-        (lasting or record.unguardable_reason)
-        and not limits.managed
+        (stays_unsupported or record.unguardable_reason)
+        and not settings.managed
         and (twins := why_twins(observation.tasks))
     ):
         yield fault(
@@ -130,103 +144,111 @@ def _faults_of_version(
             f"this version was already rolled back {record.repeats} times, so the guard will not "
             "deploy it to any node",
         )
-    is_elsewhere = record.failed_in and record.own_targets.keys().isdisjoint(record.failed_in)
-    if is_elsewhere and poll.waited >= LAG_SECONDS and memory.down_since is None:
-        where = and_list(record.failed_in)
+    failed_in_other_services = record.failed_in and record.own_targets.keys().isdisjoint(
+        record.failed_in
+    )
+    if failed_in_other_services and poll.waited >= LAG_SECONDS and history.down_since is None:
+        service_names = and_list(record.failed_in)
         yield fault(
             HELD,
-            f"this version failed or was stopped in {where}, so the guard will not deploy it to "
+            f"this version failed or was stopped in {service_names}, so the guard will not deploy it to "
             "other services",
         )
-    if limits.managed:
-        yield from _faults_of_lost_data(memory, facts)
+    if settings.managed:
+        yield from _find_lost_data_faults(history, analysis)
     if common_fault := first_fault(poll):
         yield common_fault
-    judged = record.targets if record.rolls_back else record.judged_targets(observation.services)
-    for service in select(observation.services, judged):
-        if why := service.why_failed(judged[service.name].id):
+    targets = record.targets if record.rolls_back else record.judged_targets(observation.services)
+    for service in select(observation.services, targets):
+        if why := service.why_failed(targets[service.name].id):
             cause = f"ECS marked the deployment of {service.name} as failed: {why}"
             yield fault("RolloutFailed", cause, "If the image is the cause, fix it.")
-    if lasting:
-        yield fault("ClusterUnsupported", " ".join(facts.observation.unsupported))
+    if stays_unsupported:
+        yield fault("ClusterUnsupported", " ".join(analysis.observation.unsupported))
     if not record.has_way_back(observation.services):
         return
-    yield from _faults_of_new_nodes(poll, observation, record)
-    yield from _faults_of_moved_data(memory, observation)
-    yield from _faults_of_copies(memory, observation, record)
-    refused = (
-        memory.short_since is not None and observation.at - memory.short_since >= _RENEWAL_SECONDS
+    yield from _find_new_node_faults(poll, observation, record)
+    yield from _find_moved_data_faults(history, observation)
+    yield from _find_replica_faults(history, observation, record)
+    is_renewal_refused = (
+        history.short_since is not None and observation.at - history.short_since >= _RENEWAL_SECONDS
     )
-    if refused and limits.roll_back_others is not False and (why := why_locks_run_out(observation)):
+    if (
+        is_renewal_refused
+        and settings.roll_back_others is not False
+        and (why := why_locks_run_out(observation))
+    ):
         yield fault(LOCKS_RUN_OUT, why)
 
 
-def _faults_of_new_nodes(
+def _find_new_node_faults(
     poll: PollState, observation: Observation, record: DeploymentRecord
 ) -> Iterator[DeploymentAssessment]:
     """Yield the crashes, hangs, alarms and elections that count against the new version."""
-    memory = poll.memory
-    facts = observation.facts
+    history = poll.memory
+    analysis = observation.facts
     service_of_task = {
         task.arn: service.name for service in observation.services for task in service.tasks
     }
     for failure in poll.failures:
-        if failure.task in memory.voted or failure.task in _dead_voters(observation):
+        if failure.task in history.voted or failure.task in _find_stopped_voter_tasks(observation):
             code = "" if failure.exit_code is None else f", exit code {failure.exit_code}"
             where = (
                 f" in {service_of_task[failure.task]}" if failure.task in service_of_task else ""
             )
-            after = "became ready" if facts.observation.declared else "became a voter"
-            cause = f"a new task{where} stopped after it {after}: {failure.reason}{code}"
+            milestone = "became ready" if analysis.observation.declared else "became a voter"
+            cause = f"a new task{where} stopped after it {milestone}: {failure.reason}{code}"
             yield fault("VoterCrashed", cause, _READ_LOG)
-    for node in new_nodes(observation, record, memory):
-        trouble = memory.unhealthy_periods.get(str(node.task))
-        if trouble and trouble.seconds >= facts.policy.settle_deadline_seconds:
-            why = facts.health.complaints.get(node.address) or "is not following a leader"
-            cause = f"the new {facts.observation.noun} {node.address} was unhealthy for"
+    for node in new_nodes(observation, record, history):
+        period = history.unhealthy_periods.get(str(node.task))
+        if period and period.seconds >= analysis.policy.settle_deadline_seconds:
+            why = analysis.health.complaints.get(node.address) or "is not following a leader"
+            cause = f"the new {analysis.observation.noun} {node.address} was unhealthy for"
             yield fault(
-                "VoterUnhealthy", f"{cause} {trouble.seconds:.0f} s because it {why}", _READ_LOG
+                "VoterUnhealthy", f"{cause} {period.seconds:.0f} s because it {why}", _READ_LOG
             )
-    if memory.bake and memory.bake.setbacks >= MOST_SETBACKS:
-        baking = (node.address for node in observation.nodes_of([memory.bake.task]))
+    if history.bake and history.bake.setbacks >= MOST_SETBACKS:
+        baking = (node.address for node in observation.nodes_of([history.bake.task]))
         address = next(baking, "")
-        who = f"the new {facts.observation.noun} {address}" if address else "the first new voter"
-        cause = f"{who} became unhealthy or lost leadership twice during the bake"
+        subject = (
+            f"the new {analysis.observation.noun} {address}" if address else "the first new voter"
+        )
+        cause = f"{subject} became unhealthy or lost leadership twice during the bake"
         yield fault("VoterUnhealthy", cause, _READ_LOG)
-    earlier = memory.earlier_alarms
-    if earlier is not None and (raised := {*list_cluster_alarms(facts)} - {*earlier}):
+    earlier = history.earlier_alarms
+    if earlier is not None and (raised := {*list_cluster_alarms(analysis)} - {*earlier}):
         cause = f"the cluster raised an alarm after the new version joined: {min(raised)}"
         yield fault("ClusterInDanger", cause, "Deploy again when `quorumshift verify` passes.")
-    if len(memory.elections) >= MOST_ELECTIONS:
-        seconds = observation.at - memory.elections[0]
+    if len(history.elections) >= MOST_ELECTIONS:
+        seconds = observation.at - history.elections[0]
         cause = (
             f"after the new version joined, the cluster had {MOST_ELECTIONS} leader elections in"
         )
         yield fault("ClusterInDanger", f"{cause} {seconds:.0f} s", _READ_LOG)
 
 
-def _dead_voters(observation: Observation) -> set[str]:
-    """Return the tasks that had a vote when they stopped, although no poll may have seen them with
-    it."""
+def _find_stopped_voter_tasks(observation: Observation) -> set[str]:
+    """Return the tasks that were voters when they stopped, even if no poll saw them voting."""
     dead = {node.address for node in observation.facts.observation.voters if not node.task}
-    last = {task.address: task.arn for task in observation.all_tasks}
-    return {last[address] for address in dead & last.keys()}
+    latest_task_by_address = {task.address: task.arn for task in observation.all_tasks}
+    return {latest_task_by_address[address] for address in dead & latest_task_by_address.keys()}
 
 
-def _faults_of_copies(
-    memory: PollHistory, observation: Observation, record: DeploymentRecord
+def _find_replica_faults(
+    history: PollHistory, observation: Observation, record: DeploymentRecord
 ) -> Iterator[DeploymentAssessment]:
-    """Yield a fault if a new node lacks room, or the copies of the data differ."""
-    new = new_nodes(observation, record, memory)
+    """Yield a fault if a new node is out of storage, or the members' data differs. A difference
+    holds the deployment if it leaves no outdated node safe to replace."""
+    new = new_nodes(observation, record, history)
     for node in new:
-        if node.report and node.report.no_space_reason and not memory.earlier_alarms:
+        if node.report and node.report.no_space_reason and not history.earlier_alarms:
             cause = f"the new node {node.address} {node.report.no_space_reason}"
             yield fault("CopyNotWhole", cause, "Give the new version more storage.")
-    comparison = current(memory.copies, observation.facts)
-    if not (memory.copies and comparison and comparison.odd) or Rule.COPIES_DIFFER in record.skips:
+    comparison = current(history.copies, observation.facts)
+    if not (history.copies and comparison and comparison.odd) or Rule.COPIES_DIFFER in record.skips:
         return
-    fresh = [node.address for node in new if node.raft_id not in memory.copies.odd_before]
-    if why := comparison.against_version(fresh):
+    new_addresses = [node.address for node in new if node.raft_id not in history.copies.odd_before]
+    if why := comparison.against_version(new_addresses):
         yield fault("CopyNotWhole", why.removesuffix("."))
     outdated = observation.outdated
     if not any(
@@ -236,14 +258,14 @@ def _faults_of_copies(
         yield fault(HELD, comparison.sentence.removesuffix("."))
 
 
-def _faults_of_moved_data(
-    memory: PollHistory, observation: Observation
+def _find_moved_data_faults(
+    history: PollHistory, observation: Observation
 ) -> Iterator[DeploymentAssessment]:
     """Yield a fault for each new node that doesn't use the directory with its unreplicated data."""
-    for service in observation.tasks_in(memory.data_places):
+    for service in observation.tasks_in(history.data_places):
         for node in observation.nodes_of(service.current):
             places = node.report.data_places if node.report else ()
-            if places and not {*memory.data_places[service.name]} <= {*places}:
+            if places and not {*history.data_places[service.name]} <= {*places}:
                 yield fault(
                     "CopyNotWhole",
                     f"the new task in {service.name} uses another data directory than the old "
@@ -252,13 +274,13 @@ def _faults_of_moved_data(
                 )
 
 
-def _faults_of_lost_data(
-    memory: PollHistory, facts: ClusterAnalysis
+def _find_lost_data_faults(
+    history: PollHistory, analysis: ClusterAnalysis
 ) -> Iterator[DeploymentAssessment]:
     """Yield a fault for each voter that has stopped with the only copy of some data. The server may
     replace what is lost with an empty copy, and look healthy again."""
-    for node in facts.observation.voters:
-        names = memory.sole_copies.get(str(node.raft_id))
+    for node in analysis.observation.voters:
+        names = history.sole_copies.get(str(node.raft_id))
         if names and not (node.task or node.report):
             cause = f"{node.address} stopped while holding the only copy of {comma_list(names)}"
             yield fault(
@@ -266,26 +288,26 @@ def _faults_of_lost_data(
             )
 
 
-def _fault_if_late(
-    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+def _check_node_timeout(
+    poll: PollState, observation: Observation, record: DeploymentRecord, settings: GuardSettings
 ) -> DeploymentAssessment | None:
     """Return a fault if a node takes too long, and the version is to blame."""
     waits_for = poll.waits_for.rstrip(". ")
-    excused = _awaits_end_of_outage(poll, observation, record, limits) or is_loading(
+    excused = _awaits_end_of_outage(poll, observation, record, settings) or is_loading(
         poll.memory, observation.at
     )
-    is_own = has_waited(poll.memory, observation.at, limits.node_seconds)
-    if is_own and is_late(poll.memory, observation.at, limits) and not excused:
-        facts = observation.facts
+    is_caused_by_version = has_waited(poll.memory, observation.at, settings.node_seconds)
+    if is_caused_by_version and is_late(poll.memory, observation.at, settings) and not excused:
+        analysis = observation.facts
         none_answers = not observation.responding
-        if none_answers and limits.managed and facts.capabilities.automatic_promotion:
+        if none_answers and settings.managed and analysis.capabilities.automatic_promotion:
             why = (
                 "rolling back is unsafe because it would stop new tasks that may already be voters"
             )
             return fault(HELD, f"no node is responding, and {why}: {waits_for}")
         return fault(
             "NodeNotReplaced",
-            f"node replacement timed out after {limits.node_seconds // 60} minutes "
+            f"node replacement timed out after {settings.node_seconds // 60} minutes "
             f"(deployment.node_minutes): {waits_for}",
             "Check the new task's logs. If it just needs more time, increase "
             "deployment.node_minutes.",
@@ -293,33 +315,35 @@ def _fault_if_late(
     return None
 
 
-def is_late(memory: PollHistory, now: float, limits: GuardSettings) -> bool:
-    """Whether a node has taken longer than it may."""
-    return now - memory.progress_at >= limits.node_seconds
+def is_late(history: PollHistory, now: float, settings: GuardSettings) -> bool:
+    """Whether the node timeout has passed since the deployment last made progress."""
+    return now - history.progress_at >= settings.node_seconds
 
 
-def is_loading(memory: PollHistory, now: float) -> bool:
-    """Whether a new node has lately been on its way. Stopped, it would only load again."""
-    return memory.loading is not None and now - memory.loading.at < _LOADING_SECONDS
+def is_loading(history: PollHistory, now: float) -> bool:
+    """Whether a new node has recently made progress in loading. Stopping it would only restart the
+    load."""
+    return history.loading is not None and now - history.loading.at < _LOADING_SECONDS
 
 
 def awaits_spare(poll: PollState, observation: Observation) -> bool:
-    """Whether all declared nodes are ready, and only the server's word keeps the next one."""
-    first = next(
+    """Whether all declared nodes are ready, and the deployment waits only because the server
+    reports the next node as unsafe to stop. Never true in a rollback."""
+    first_due = next(
         (due_node for due_node in poll.due[:1] if due_node.rule is Rule.QUORUM_NEEDS_IT), None
     )
-    node = observation.facts.observation.node(first.address) if first else None
-    says_so = node and node.why_needed
+    node = observation.facts.observation.node(first_due.address) if first_due else None
+    why_needed = node and node.why_needed
     rolls_back = observation.record and observation.record.rolls_back
-    return bool(says_so) and not (observation.facts.health.complaints or rolls_back)
+    return bool(why_needed) and not (observation.facts.health.complaints or rolls_back)
 
 
 def _awaits_end_of_outage(
-    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+    poll: PollState, observation: Observation, record: DeploymentRecord, settings: GuardSettings
 ) -> bool:
-    """Whether the deployment waits in an outage that says nothing against its version: no node
-    answers at all, or the new ones do while our locks keep it from those that are down."""
-    outage = find_static_outage(observation, limits)
+    """Whether the deployment is waiting in an outage that its version didn't cause. Either no node
+    responds, or the new nodes respond while the broken old nodes are still locked."""
+    outage = find_static_outage(observation, settings)
     if not (outage and poll.memory.outage_is_unrelated) or record.rolls_back:
         return False
     if not observation.responding:
@@ -329,12 +353,13 @@ def _awaits_end_of_outage(
     )
 
 
-def _fault_if_past_deadline(
-    poll: PollState, observation: Observation, record: DeploymentRecord, limits: GuardSettings
+def _check_deadline(
+    poll: PollState, observation: Observation, record: DeploymentRecord, settings: GuardSettings
 ) -> DeploymentAssessment | None:
-    """Return why it is held. The deadline says nothing about the version."""
+    """Return a fault if the deadline, extended by each bake, has passed. This only holds the
+    deployment, because a timeout isn't evidence against the version."""
     bakes = len(poll.memory.baked) + bool(poll.memory.baking_task)
-    if poll.waited < poll.deadline + limits.bake_seconds * bakes:
+    if poll.waited < poll.deadline + settings.bake_seconds * bakes:
         return None
     waits_for = row_of(poll.rule).at_deadline or poll.waits_for
     waits_for = waits_for.rstrip(". ")
@@ -348,10 +373,12 @@ def _fault_if_past_deadline(
 
 
 def why_held_version_fails(
-    observation: Observation, record: DeploymentRecord, limits: GuardSettings
+    observation: Observation, record: DeploymentRecord, settings: GuardSettings
 ) -> str:
-    """Say what speaks against a version that is held without a fault; empty: nothing. ECS gives it
-    to each node that is lost meanwhile, and no execution judges that."""
+    """Return evidence against a version that was held without a fault, or an empty string.
+
+    ECS starts that version on any node that's lost during the hold, and no execution evaluates it.
+    """
     cluster = observation.facts.observation
     targets = deployment_ids(record.targets.values())
     tasks = {
@@ -369,21 +396,22 @@ def why_held_version_fails(
         return f"{len(failures)} new tasks stopped (latest reason: {failures[-1].reason})"
     for node in cluster.nodes if observation.facts.health.healthy else ():
         task = tasks.get(str(node.task))
-        is_due = (
-            task and not limits.managed and observation.at - task.created >= limits.node_seconds
+        is_overdue = (
+            task and not settings.managed and observation.at - task.created >= settings.node_seconds
         )
         if (
             task
             and not node.report
-            and (has_our_lock(node, observation.at) or (is_due and node.ready))
+            and (has_our_lock(node, observation.at) or (is_overdue and node.ready))
         ):
             return f"a new {cluster.noun} is not responding"
     return ""
 
 
 def needs_new_tasks(observation: Observation) -> bool:
-    """Whether a new task beside the wanted ones may vote, and has no lock. A rollback would stop
-    it, which spends the tolerance. Nobody sees when a declared node joins."""
+    """Whether an unlocked new task beyond the desired count may be a voter. A rollback would stop
+    it, using up the failure tolerance. The guard can't see a declared node join, so any surge
+    counts there."""
     cluster = observation.facts.observation
     if cluster.declared:
         return any(service.surges and service.outdated for service in observation.tasks)

@@ -11,14 +11,14 @@ from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 
 
 def explain_wait(planner: ReplacementPlanner) -> str:
-    """Say what the cluster waits for; empty: nothing."""
+    """Return what the cluster is waiting for, or an empty string if there's nothing."""
     if planner.victim:
         return (
             f"Waiting for a new task in {planner.service_of(planner.victim).name} to become ready."
         )
     for first in planner.queue[:1]:
-        if kept := planner.why_alarm_keeps(first) or planner.why_no_room(first):
-            return kept
+        if reason := planner.why_alarm_keeps(first) or planner.why_no_room(first):
+            return reason
     if complaints := planner.facts.health.complaints:
         return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
     if not planner.whole:
@@ -35,10 +35,10 @@ def explain_wait(planner: ReplacementPlanner) -> str:
         desired = planner.observation.desired
         return f"The desired count is {desired}, but the cluster needs {planner.wanted} voters."
     outdated = [node for node in planner.tasks if not planner.is_current(node)]
-    if pinned := _join_addresses(
+    if externally_protected := _join_addresses(
         node for node in outdated if has_external_protection(node, planner.observation.at)
     ):
-        return f"Another user or tool has enabled scale-in protection on {pinned}."
+        return f"Another user or tool has enabled scale-in protection on {externally_protected}."
     return f"Old tasks are still running: {_join_addresses(outdated)}." if outdated else ""
 
 

@@ -14,7 +14,7 @@ from quorumshift.guard.model.services import Services
 from quorumshift.guard.model.state import WATCH_SECONDS, Watch
 
 PAUSE_SECONDS = 40
-"""Between two observations. A node that hangs must show in two of them."""
+"""The time between observations. A hung node is reported only after two of them."""
 
 
 def begun(record: DeploymentRecord, services: Services, now: float, *, no_way_back: bool) -> Watch:
@@ -31,11 +31,12 @@ def begun(record: DeploymentRecord, services: Services, now: float, *, no_way_ba
     )
 
 
-def dismissed(facts: ClusterAnalysis) -> set[str | None]:
-    """Return the tasks that leave on purpose: the one that ``replace`` has a successor for, and
-    those that a whole cluster has no seat for, as after a scale-in. Removed, they hang or exit."""
-    cluster = facts.observation
-    is_whole = not cluster.declared and len(facts.health.healthy) >= cluster.desired_voters
+def dismissed(analysis: ClusterAnalysis) -> set[str | None]:
+    """Return the tasks that are leaving on purpose: the target of ``replace``, and non-voters in a
+    cluster with enough healthy voters, as after a scale-in. Such tasks hang or exit once they're
+    removed."""
+    cluster = analysis.observation
+    is_whole = not cluster.declared and len(analysis.health.healthy) >= cluster.desired_voters
     return {
         node.task
         for node in cluster.nodes
@@ -43,34 +44,40 @@ def dismissed(facts: ClusterAnalysis) -> set[str | None]:
     }
 
 
-def observed(watch: Watch, facts: ClusterAnalysis, services: Services) -> Watch | None:
-    """Return the watch after one observation; ``None``: it is over. A failure is remembered until
-    the cluster is whole, and ECS remembers no failed task."""
-    cluster = facts.observation
-    healthy = {str(node.task) for node in facts.health.healthy}
+def observed(watch: Watch, analysis: ClusterAnalysis, services: Services) -> Watch | None:
+    """Update the watch with one observation, or return ``None`` if it's over.
+
+    A watched voter fails if its task stops or stays unhealthy across observations. The failure is
+    kept until the new tasks are healthy and ECS no longer lists a failed one.
+    """
+    cluster = analysis.observation
+    healthy = {str(node.task) for node in analysis.health.healthy}
     current = [(service.name, task) for service in services for task in service.current]
     current = [(name, task) for name, task in current if task.created >= watch.since]
     if not watch.is_on(cluster.at):
-        troubled = any(
+        has_problem = any(
             task.failure or (task.wanted and task.arn not in healthy) for _, task in current
         )
-        return watch if watch.failure and (troubled or cluster.at < watch.until) else None
-    watched = {*watch.voters, *healthy} - dismissed(facts)
+        return watch if watch.failure and (has_problem or cluster.at < watch.until) else None
+    watched = {*watch.voters, *healthy} - dismissed(analysis)
     voters = [(name, task) for name, task in current if task.arn in watched]
     for name, task in voters:
         if task.failure:
             return replace(watch, failure=f"a task in {name} stopped: {task.failure.reason}")
     if not any(node.report for node in cluster.nodes):  # the fault may be that of our network
         return watch
-    unwell = {task.arn: name for name, task in voters if task.wanted and task.arn not in healthy}
-    lasting = [node for node in cluster.nodes if node.task in unwell and node.task in watch.unwell]
-    if any(not node.report and node.task not in unwell for node in cluster.voters):
-        lasting = [node for node in lasting if not node.report]  # the others may only miss that one
-    if lasting and cluster.at - watch.unwell_at >= PAUSE_SECONDS / 2:
-        node = min(lasting, key=lambda node: (node.report is not None, node.address))
-        why = facts.health.complaints.get(node.address) or "is not following a leader"
-        name = unwell[str(node.task)] if len(services) > 1 else node.address
+    unhealthy = {task.arn: name for name, task in voters if task.wanted and task.arn not in healthy}
+    still_unhealthy = [
+        node for node in cluster.nodes if node.task in unhealthy and node.task in watch.unwell
+    ]
+    if any(not node.report and node.task not in unhealthy for node in cluster.voters):
+        # Another voter is unreachable, which may be why the responding nodes look unhealthy.
+        still_unhealthy = [node for node in still_unhealthy if not node.report]
+    if still_unhealthy and cluster.at - watch.unwell_at >= PAUSE_SECONDS / 2:
+        node = min(still_unhealthy, key=lambda node: (node.report is not None, node.address))
+        why = analysis.health.complaints.get(node.address) or "is not following a leader"
+        name = unhealthy[str(node.task)] if len(services) > 1 else node.address
         return replace(watch, failure=f"{name} {why}")
-    since = watch.unwell_at if lasting or not unwell else cluster.at
-    known = tuple(sorted(task.arn for _, task in voters))
-    return replace(watch, voters=known, unwell=tuple(sorted(unwell)), unwell_at=since)
+    since = watch.unwell_at if still_unhealthy or not unhealthy else cluster.at
+    voter_arns = tuple(sorted(task.arn for _, task in voters))
+    return replace(watch, voters=voter_arns, unwell=tuple(sorted(unhealthy)), unwell_at=since)
