@@ -97,9 +97,10 @@ def next_step(observation: Observation, settings: GuardSettings) -> str:
             f"updated yet. Check the logs, then deploy a fix or this version to {names[0]} first. "
             f"If a restart on the old version is enough, use `replace {names[0]}`"
         )
+    # After a late failure, a second node may keep crashing.
     is_cause_unclear = failed_watch and may_be_cluster_wide_unreadiness(
         observation.facts.observation
-    )  # a second node may keep crashing
+    )
     if not is_cause_unclear and (nodes := find_hung_nodes(observation, settings)):
         return prefix + _advise_replacement(nodes[0], observation)
     if current_outage := find_static_outage(observation, settings):
@@ -112,10 +113,10 @@ def next_step(observation: Observation, settings: GuardSettings) -> str:
         and observation.outdated
     ):
         return WITHOUT_SNAPSHOT
+    if failed_watch:
+        return _append_late_failure(f"{prefix}deploy a fix with your usual tool", failed_watch)
     return (
-        _append_late_failure(f"{prefix}deploy a fix with your usual tool", failed_watch)
-        if failed_watch
-        else _advise_if_rollback_is_blocked(observation, settings)
+        _advise_if_rollback_is_blocked(observation, settings)
         or _advise_if_never_safe_to_stop(observation, settings)
         or _advise_on_missing_tasks(observation)
     )
@@ -129,9 +130,9 @@ def _list_broken_services_awaiting_update(
     record = observation.record
     reached = list_services_under_evaluation(observation)
     is_waiting = any(service.outdated for service in observation.tasks_in(reached))
-    if not (record and record.started_externally and is_waiting) or find_static_outage(
-        observation, settings
-    ):
+    if not (record and record.started_externally and is_waiting):
+        return []
+    if find_static_outage(observation, settings):
         return []
     hanging = {get_node_name(node, observation) for node in find_hung_nodes(observation, settings)}
     return sorted({*hanging, *crashing(observation)} - {*reached})
@@ -195,9 +196,9 @@ def _advise_if_never_safe_to_stop(observation: Observation, settings: GuardSetti
         return ""
     if len(observation.facts.health.healthy) < observation.facts.observation.desired:
         return ""  # the missing node explains the refusal
-    if observation.at - record.began < settings.node_seconds or not any(
-        service.current for service in deploying_services
-    ):
+    if observation.at - record.began < settings.node_seconds:
+        return ""
+    if not any(service.current for service in deploying_services):
         return ""
     return (
         "fix the problem that the server reports, or run `quorumshift stop` if a new node is "
@@ -276,11 +277,12 @@ def find_urgent_advice(observation: Observation, settings: GuardSettings) -> str
         names = and_list(current_outage.mute)
         logs = f"Check the logs for {names}, and unlock only the node that is causing the outage"
         return f"leave all tasks running, because stopping a task deletes its data. {logs}"
-    caution = (
-        ". The other nodes may be fine, so wait for the replacement to start before unlocking "
-        "another"
-    )
-    is_one_of_several = len(broken) == 1 < len(current_outage.waiting)
+    caution = ""
+    if len(broken) == 1 and len(current_outage.waiting) > 1:
+        caution = (
+            ". The other nodes may be fine, so wait for the replacement to start before unlocking "
+            "another"
+        )
     condition = "if the pending deployment is the fix"
     if not (observation.responding or current_outage.leaderless):
         condition = (
@@ -289,7 +291,7 @@ def find_urgent_advice(observation: Observation, settings: GuardSettings) -> str
         )
     return (
         f"{condition}, run `quorumshift unlock {' '.join(broken)}`. The "
-        f"command shows what could be lost and asks for confirmation{caution * is_one_of_several}"
+        f"command shows what could be lost and asks for confirmation{caution}"
     )
 
 
@@ -316,14 +318,14 @@ def if_held(observation: Observation, settings: GuardSettings) -> str:
         why = f"ECS will not start tasks for {and_list(names)} until the next deployment"
         return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool, because {why}"
     current_outage = find_static_outage(observation, settings)
-    if not current_outage and (
-        nodes := [
+    if not current_outage:
+        nodes = [
             node
             for node in find_hung_nodes(observation, settings)
             if node.task in find_tasks_restored_by_rollback(observation)
         ]
-    ):
-        return _advise_replacement(nodes[0], observation)
+        if nodes:
+            return _advise_replacement(nodes[0], observation)
     if current_outage and current_outage.of_old_nodes:
         return _advise_investigation(current_outage, observation)
     if names := find_services_failing_after_rollback(observation):

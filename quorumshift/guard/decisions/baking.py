@@ -132,9 +132,9 @@ def _build_bake_keys(observation: Observation, record: DeploymentRecord) -> dict
     nothing about this part.
     """
     bake_keys = {}
-    for service in (
-        service for service in observation.services if service.primary.id not in record.inherited
-    ):
+    for service in observation.services:
+        if service.primary.id in record.inherited:
+            continue
         good = record.good(service.name)
         edit = service.edit_hash(good, service.version)
         for task in service.current:
@@ -266,7 +266,8 @@ def baked(
     analysis = observation.facts
     healthy = [node for node in new if node in analysis.health.healthy]
     baking_node = next((node for node in new if bake and node.task == bake.task), None)
-    if not (node := baking_node or next(iter(healthy), None)):
+    node = baking_node or next(iter(healthy), None)
+    if not node:
         return history, None
     if bake and baking_node:
         history, bake = _restart_bake_after_setback(observation, history, bake, node)

@@ -149,9 +149,11 @@ def _wait_for_ecs(
     if record.rolls_back:
         stuck |= {*primary_by_service(record.not_back(observation.services))}
     if stuck:
-        seconds, why = LAG_SECONDS, "ECS has not rolled back"
+        seconds = LAG_SECONDS
+        why = "ECS has not rolled back"
         if record.may_be_fix:
-            seconds, why = settings.node_seconds, "the fix has not been deployed to"
+            seconds = settings.node_seconds
+            why = "the fix has not been deployed to"
         if poll.at - poll.memory.progress_at < seconds:
             return poll
         return replace(

@@ -121,7 +121,10 @@ def _require_intact_leader(
         for node in analysis.health.healthy
         if node.address not in comparison.odd and node is not leader
     ]
-    why = f"{next_leader} must not be the leader, because new nodes would copy its data. {comparison.sentence}"
+    why = (
+        f"{next_leader} must not be the leader, because new nodes would copy its data. "
+        f"{comparison.sentence}"
+    )
     if not (intact_nodes and analysis.capabilities.leadership_transfer):
         advice = "Leadership cannot be transferred, so stop the leader's task to force an election."
         return Move(f"{why} {advice}", rule=Rule.COPIES_DIFFER)

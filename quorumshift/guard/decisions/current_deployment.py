@@ -19,11 +19,9 @@ def find_held_record(observation: Observation) -> DeploymentRecord | None:
 
 
 def find_open_or_held_record(observation: Observation) -> DeploymentRecord | None:
-    return (
-        observation.record
-        if observation.record and observation.record.is_open
-        else find_held_record(observation)
-    )
+    if observation.record and observation.record.is_open:
+        return observation.record
+    return find_held_record(observation)
 
 
 def list_services_under_evaluation(observation: Observation) -> Collection[str]:

@@ -170,13 +170,12 @@ class ReplacementPlanner:
             not (self.gate and node.task in self.gate.exempt),
             node.task not in service.unproven,
             not service.has_failures,  # a node that keeps crashing looks healthy in between
-            service.due.get(str(node.task))
-            is not ReplacementReason.DRAINING,  # it may end at any time
+            # A task on a draining instance may end at any time.
+            service.due.get(str(node.task)) is not ReplacementReason.DRAINING,
             bool(node.report and node.report.cannot_leave),
             -self.count_instance_peers(node),
-            -self._voters_by_zone[
-                node.zone
-            ],  # a new voter takes the place of the old one in its zone
+            # A new voter takes the place of the old voter in its zone.
+            -self._voters_by_zone[node.zone],
             node is self.facts.health.leader,
             node.address,
         )
@@ -292,7 +291,9 @@ class ReplacementPlanner:
     def why_no_room(self, node: Node) -> str:
         """Return why a responding node must wait because a node that isn't due is out of storage,
         or an empty string."""
-        for other in self.tasks if node.report else ():
+        if not node.report:
+            return ""
+        for other in self.tasks:
             if other.report and other.report.no_space_reason and other.address not in self.due:
                 return (
                     f"{other.address} {other.report.no_space_reason}, so {node.address} cannot be "
@@ -343,9 +344,8 @@ class ReplacementPlanner:
         """Whether releasing ``victim`` would leave a second voter unlocked, because the desired
         count is too low or external protection uses up one of the service's locks."""
         unlocked = sum(not self.is_locked(node) for node in self.healthy if node is not victim)
-        return self.observation.desired < self.wanted or unlocked > max(
-            0, len(self.live) - self.wanted
-        )
+        surplus_voters = max(0, len(self.live) - self.wanted)
+        return self.observation.desired < self.wanted or unlocked > surplus_voters
 
     def is_needed(self, node: Node) -> bool:
         """Whether the cluster cannot spare this node now. A voter that answers counts for the

@@ -44,17 +44,16 @@ def event_after_polls(
 ) -> FailureDetected | Expiring | Stuck:
     """Return the event that describes why polling ended. A failure of the guard itself leads to a
     rollback, because nothing would evaluate the new nodes during a hold."""
-    deployment_id, assessment = (
-        data.deployment.id,
-        last.assessment if last and not data.error else None,
-    )
+    deployment_id = data.deployment.id
+    assessment = last.assessment if last and not data.error else None
     if assessment is None:
         return FailureDetected(
             deployment_id,
             data.error.message if data.error else "the deployment's status was never polled",
             blameless=True,
         )
-    error, why = assessment.error, assessment.cause
+    error = assessment.error
+    why = assessment.cause
     if error == LOCKS_RUN_OUT:
         return Expiring(deployment_id, why)
     if error in (HELD, FROZEN, OVERDUE):
@@ -122,16 +121,14 @@ def left_by(record: DeploymentRecord | None, deployment: str) -> Left:
     """Return a failed deployment's outcome according to the newest record."""
     if record is None or record.id != deployment:
         return Left.LOCKED
-    return {RecordStatus.HELD: Left.HELD, RecordStatus.ROLLING_BACK: Left.ROLLING_BACK}.get(
-        record.status, Left.ENDED
-    )
+    outcomes = {RecordStatus.HELD: Left.HELD, RecordStatus.ROLLING_BACK: Left.ROLLING_BACK}
+    return outcomes.get(record.status, Left.ENDED)
 
 
 def last_poll(data: DeployState) -> Mapping[str, Any]:
     """Return the last poll of the rollback, or else of the deployment, as it is stored."""
-    return get_mapping(get_mapping(data.data, "rollback"), "poll") or get_mapping(
-        data.data, "observation"
-    )
+    rollback_poll = get_mapping(get_mapping(data.data, "rollback"), "poll")
+    return rollback_poll or get_mapping(data.data, "observation")
 
 
 def ways_out_of_hold(data: DeployState, record: DeploymentRecord | None, *, managed: bool) -> str:

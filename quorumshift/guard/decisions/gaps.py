@@ -52,10 +52,10 @@ def is_hold(gap: ProtectionGap) -> bool:
 
 def gaps_of_hold(observation: Observation, limits: GuardSettings) -> Iterator[ProtectionGap]:
     """Yield a gap for a held deployment, and another if its locks are expiring."""
-    if not (record := observation.held) or (
-        record.frozen and not observation.frozen
-    ):  # the freeze has ended, so the deployment is about to continue
+    if not (record := observation.held):
         return
+    if record.frozen and not observation.frozen:
+        return  # the freeze has ended, so the deployment is about to continue
     advice = what_to_do(observation, limits)
     expiry = first_expiry(observation.facts.observation)
     cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"

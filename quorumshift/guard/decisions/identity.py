@@ -84,7 +84,7 @@ def outsiders(
     }
 
     def was_ours(node: Node) -> bool:
-        """Whether the voter may have run in our services. A stopped EC2 task can lack an address."""
+        """Whether our services may have run the voter. A stopped EC2 task can lack an address."""
         return node.raft_id in expected.members or bool(
             {node.address.split()[0], ""} & task_addresses
         )

@@ -65,7 +65,7 @@ def _label_tasks(observation: Observation) -> dict[str, Label]:
     single_node_services = {
         service.name
         for service in observation.tasks
-        if service.desired <= 1 < len(observation.tasks)
+        if service.desired <= 1 and len(observation.tasks) > 1
     }
     return {
         task.arn: Label(
@@ -138,13 +138,14 @@ def stages(
     ]
     upcoming = [node for node in upcoming if node not in reached]
     total = sum(service.desired for service in targets)
-    names = [*reached, *upcoming[max(0, len(reached) + len(upcoming) - total) :]][
-        : max(total, len(done))
-    ]
+    # New tasks stand for the first old ones, so don't list a node twice.
+    excess = max(0, len(reached) + len(upcoming) - total)
+    names = [*reached, *upcoming[excess:]][: max(total, len(done))]
     next_node = next((node for node in names if node not in done), None)
 
     def status(node: str) -> StageStatus:
-        if node in (failed or ([next_node] if poll.memory.fault and next_node in reached else [])):
+        is_interrupted = poll.memory.fault and node == next_node and node in reached
+        if node in failed or (not failed and is_interrupted):
             return StageStatus.FAILED
         if node in done:
             return StageStatus.DONE
@@ -164,9 +165,8 @@ def stages(
 def in_names(poll: PollState, observation: Observation) -> PollState:
     """Replace addresses with node names in the poll's messages, and add any ECS event that explains
     the wait."""
-    labels_by_task = _label_tasks(
-        observation
-    )  # a declared node that is stopping is no node, and has no label
+    # A stopping declared task isn't listed as a node, so the poll has no label for it.
+    labels_by_task = _label_tasks(observation)
     labels_by_address = {task.address: labels_by_task[task.arn] for task in observation.all_tasks}
     names = names_of(labels_by_address | dict(poll.labels))
 
@@ -182,11 +182,11 @@ def in_names(poll: PollState, observation: Observation) -> PollState:
     fault = poll.memory.fault
     obstacle = _find_blocking_event(observation)
     waits_for = replace_addresses_with_names(poll.waits_for, names)
+    if obstacle not in waits_for:
+        waits_for = f"{waits_for} ECS event: {obstacle}".lstrip()
     return replace(
         poll,
-        waits_for=f"{waits_for} ECS event: {obstacle}".lstrip()
-        if obstacle not in waits_for
-        else waits_for,
+        waits_for=waits_for,
         health=replace_addresses_with_names(poll.health, names),
         advice=replace_addresses_with_names(poll.advice, names),
         if_held=replace_addresses_with_names(poll.if_held, names),

@@ -41,7 +41,9 @@ def plan_urgent_change(planner: ReplacementPlanner) -> Step | None:
 def plan_dead_voter_removal(planner: ReplacementPlanner) -> Step | None:
     """Return the step that removes a voter whose task has stopped, if the server promotes
     automatically."""
-    for node in planner.observation.voters if planner.automatic else ():
+    if not planner.automatic:
+        return None
+    for node in planner.observation.voters:
         if not node.task and node is not planner.facts.leader:
             return build_step(StepKind.REMOVE, node, "The member's task has stopped.")
     return None
@@ -57,12 +59,11 @@ def plan_automatic_change(planner: ReplacementPlanner, victim: Node | None) -> M
         unlocked = (node for node in planner.live if not planner.is_locked(node))
         if draining := next(filter(None, map(plan_drain, unlocked)), None):
             return as_move(draining)
-    locks_cover_larger_quorum = sum(map(planner.is_locked, planner.healthy)) >= quorum(
-        len(planner.observation.voters) + 1
-    )
-    for node in (
-        spares if locks_cover_larger_quorum or planner.unlocked or _is_growing(planner) else ()
-    ):
+    locked_count = sum(map(planner.is_locked, planner.healthy))
+    locks_cover_larger_quorum = locked_count >= quorum(len(planner.observation.voters) + 1)
+    if not (locks_cover_larger_quorum or planner.unlocked or _is_growing(planner)):
+        return None
+    for node in spares:
         service = planner.service_of(node)
         needed = planner.short and planner.count_voters(service) < service.desired
         if needed or (victim and planner.service_of(victim) is service):
@@ -193,7 +194,8 @@ def _choose_goal(planner: ReplacementPlanner, victim: Node | None) -> list[str]:
     elif victim and (spares := planner.list_spares(planner.service_of(victim))):
 
         def adds_instance_sharing(node: Node) -> bool:
-            return planner.count_instance_peers(node) > (node.instance == victim.instance)
+            leaving_peers = 1 if node.instance == victim.instance else 0
+            return planner.count_instance_peers(node) > leaving_peers
 
         spare = min(
             spares,

@@ -78,7 +78,9 @@ def plan_non_member_release(planner: ReplacementPlanner) -> Step | None:
     Static clusters are excluded. Their members are listed by name, so an unreachable member's task
     looks like a non-member, and only ``plan_stop`` may release it.
     """
-    for node in planner.tasks if planner.managed else ():
+    if not planner.managed:
+        return None
+    for node in planner.tasks:
         if node.role is RaftRole.NON_MEMBER and has_our_lock(node, planner.observation.at):
             return lock_step(
                 StepKind.RELEASE,

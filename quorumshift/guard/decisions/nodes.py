@@ -89,22 +89,22 @@ def _choose_move(planner: ReplacementPlanner) -> Move:
         why = " ".join((*planner.observation.unsupported, *planner.facts.problems))
         wait = Move(why or planner.facts.health.why_leaderless, pending=bool(planner.tasks))
         return as_shared_move(plan_voter_locks(planner)) or wait
-    if removal := as_move(plan_urgent_change(planner)) or as_shared_move(
-        plan_dead_voter_removal(planner)
-    ):
+    if urgent := as_move(plan_urgent_change(planner)):
+        return urgent
+    if removal := as_shared_move(plan_dead_voter_removal(planner)):
         return removal
     next_node = planner.victim
     voter_to_stop = next_node if next_node and planner.must_stop_as_voter(next_node) else None
-    if lock_move := as_move(plan_non_member_release(planner)) or as_shared_move(
-        plan_voter_locks(planner, but=voter_to_stop)
-    ):
+    if release := as_move(plan_non_member_release(planner)):
+        return release
+    if lock_move := as_shared_move(plan_voter_locks(planner, excluded=voter_to_stop)):
         return lock_move
     if voter_to_stop:
         return plan_stop(planner, voter_to_stop)
     plan_change = plan_automatic_change if planner.automatic else plan_explicit_change
-    if move := (planner.managed and plan_change(planner, next_node)) or as_move(
-        plan_transfer_to_canary(planner)
-    ):
+    if planner.managed and (change := plan_change(planner, next_node)):
+        return change
+    if move := as_move(plan_transfer_to_canary(planner)):
         return move
     return Move(
         explain_wait(planner), at_rest=True, whole=planner.whole, pending=_is_pending(planner)

@@ -51,9 +51,10 @@ def sample_of(observation: Observation, settings: GuardSettings) -> Sample:
     has_quorum = _has_quorum(observation, settings, cluster.desired - len(down))
     healthy = len(observation.facts.health.healthy)
     wanted = max(len(cluster.voters), cluster.desired_voters)
+    is_outage = healthy < max(1, cluster.desired - 1) if cluster.declared else not has_quorum
     if settings.is_scaled_to_zero(observation.services, observation.missing):
         condition = Condition.WELL
-    elif healthy < max(1, cluster.desired - 1) if cluster.declared else not has_quorum:
+    elif is_outage:
         condition = Condition.OUTAGE
     elif healthy < wanted or observation.missing or alarms(cluster):
         condition = Condition.SICK
@@ -249,8 +250,8 @@ def report_of(tally: Tally, observation: Observation, settings: GuardSettings) -
     delay_seconds = math.ceil(tally.first_seen - tally.began)
     if not (tally.busy_at or tally.was_lost):
         return (
-            f"{subject} had already finished when the guard first polled, {delay_seconds} s later. The guard "
-            "cannot tell how many nodes were down or whether the quorum was lost."
+            f"{subject} had already finished when the guard first polled, {delay_seconds} s "
+            "later. The guard cannot tell how many nodes were down or whether the quorum was lost."
         )
     sentences = [
         f"{subject} has {'NOT stabilized' if tally.busy_at == tally.last.at else 'finished'}."

@@ -156,7 +156,9 @@ def find_tasks_restored_by_rollback(observation: Observation) -> set[str | None]
     lock."""
     outdated = observation.outdated
     tasks: set[str | None] = set()
-    for service in observation.services if observation.facts.observation.declared else ():
+    if not observation.facts.observation.declared:
+        return tasks
+    for service in observation.services:
         arns = [task.arn for task in service.tasks]
         last_outdated_index = max(
             (index for index, arn in enumerate(arns) if arn in outdated), default=0
@@ -219,9 +221,8 @@ def find_hung_nodes(observation: Observation, settings: GuardSettings) -> list[N
         if service.may_retire and service.name not in list_services_under_evaluation(observation)
     )
     current = {task for service in idle_services for task in service.current}
-    past_startup = {
-        node.task for node in stoppable if has_our_lock(node, cluster.at)
-    } | find_tasks_restored_by_rollback(observation)
+    past_startup = {node.task for node in stoppable if has_our_lock(node, cluster.at)}
+    past_startup |= find_tasks_restored_by_rollback(observation)
     startup_cutoff = observation.at - 2 * settings.node_seconds
     long_running = {task.arn for task in observation.all_tasks if task.created < startup_cutoff}
     if settings.managed:  # a successor doesn't respond while it waits for its turn to join
@@ -244,11 +245,10 @@ def _is_participating(node: Node, *, declared: bool) -> bool:
 
 def get_node_name(node: Node, observation: Observation) -> str:
     """Return the name that CLI commands accept for this node."""
-    if not (
-        own_service := next(
-            (service for service in observation.tasks if node.task in service.tasks), None
-        )
-    ):
+    own_service = next(
+        (service for service in observation.tasks if node.task in service.tasks), None
+    )
+    if not own_service:
         return node.address  # its task has ended between two reads
     is_single_node_service = len(observation.tasks) > 1 and own_service.desired <= 1
     return (

@@ -119,9 +119,8 @@ def followed_change(
     leftovers = [*record.targets.values(), *record.rollback_deployments.values()] if record else []
     first = min(updated, key=lambda service: service.primary in leftovers)
     new = _get_withdrawn_versions(state, services).get(first.name, first.primary).revision
-    return state.good[first.name].revision, RegisterUnpinned(new) if state.asks_for_tag(
-        first
-    ) else new
+    old = state.good[first.name].revision
+    return old, (RegisterUnpinned(new) if state.asks_for_tag(first) else new)
 
 
 def versions_beside(

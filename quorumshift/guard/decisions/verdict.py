@@ -151,8 +151,8 @@ def _find_version_faults(
         service_names = and_list(record.failed_in)
         yield fault(
             HELD,
-            f"this version failed or was stopped in {service_names}, so the guard will not deploy it to "
-            "other services",
+            f"this version failed or was stopped in {service_names}, so the guard will not "
+            "deploy it to other services",
         )
     if settings.managed:
         yield from _find_lost_data_faults(history, analysis)
@@ -358,7 +358,7 @@ def _check_deadline(
 ) -> DeploymentAssessment | None:
     """Return a fault if the deadline, extended by each bake, has passed. This only holds the
     deployment, because a timeout isn't evidence against the version."""
-    bakes = len(poll.memory.baked) + bool(poll.memory.baking_task)
+    bakes = len(poll.memory.baked) + (1 if poll.memory.baking_task else 0)
     if poll.waited < poll.deadline + settings.bake_seconds * bakes:
         return None
     waits_for = row_of(poll.rule).at_deadline or poll.waits_for
@@ -394,7 +394,9 @@ def why_held_version_fails(
     ]
     if len(failures) >= failure_limit(cluster.desired):
         return f"{len(failures)} new tasks stopped (latest reason: {failures[-1].reason})"
-    for node in cluster.nodes if observation.facts.health.healthy else ():
+    if not observation.facts.health.healthy:
+        return ""
+    for node in cluster.nodes:
         task = tasks.get(str(node.task))
         is_overdue = (
             task and not settings.managed and observation.at - task.created >= settings.node_seconds

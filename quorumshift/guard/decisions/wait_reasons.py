@@ -16,16 +16,19 @@ def explain_wait(planner: ReplacementPlanner) -> str:
         return (
             f"Waiting for a new task in {planner.service_of(planner.victim).name} to become ready."
         )
-    for first in planner.queue[:1]:
+    if planner.queue:
+        first = planner.queue[0]
         if reason := planner.why_alarm_keeps(first) or planner.why_no_room(first):
             return reason
     if complaints := planner.facts.health.complaints:
         return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
     if not planner.whole:
-        missing = f"Only {len(planner.healthy)} of {planner.wanted} {planner.observation.noun}s are available."
+        noun = planner.observation.noun
+        missing = f"Only {len(planner.healthy)} of {planner.wanted} {noun}s are available."
         return " ".join(planner.observation.incomplete) or missing
     if planner.queue and planner.lacks_successor(planner.queue[0]):
-        return f"Waiting for a new task in {planner.service_of(planner.queue[0]).name} to become ready."
+        service = planner.service_of(planner.queue[0])
+        return f"Waiting for a new task in {service.name} to become ready."
     if planner.queue and (report := planner.queue[0].report) and report.needed:
         return f"{planner.queue[0].address} {report.needed}."
     protected = (*planner.surge_nodes, *filter(planner.is_locked, planner.healthy))

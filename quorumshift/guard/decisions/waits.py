@@ -55,7 +55,8 @@ def unplaced(poll: PollState, observation: Observation) -> list[str]:
     )
     names = []
     for service, tasks in zip(observation.services, observation.tasks, strict=True):
-        needed = tasks.desired + bool(node and node.task in tasks.tasks)
+        successors = 1 if node and node.task in tasks.tasks else 0
+        needed = tasks.desired + successors
         if sum(task.started for task in service.wanted) < needed:
             names.append(service.name)
     return names
