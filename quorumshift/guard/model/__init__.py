@@ -1,9 +1,9 @@
-"""The guard's types. They do no I/O, and know nothing of the decisions.
+"""The guard's data types. They do no I/O, and don't depend on the decisions.
 
-- Stored in the table: ``state``, with its ``record``, ``versions``, ``setups`` and ``unlocking``;
-  and the ``journals``.
-- Carried by an execution: ``memory`` and ``cache``, in the form that ``carried`` gives them.
-- Read by the observer: ``services``, ``observation``, and the ``knowledge`` of one invocation.
+- Stored in DynamoDB: ``state``, with its ``record``, ``versions``, ``service_settings`` and
+  ``unlocking``; and the ``journals``.
+- Carried by an execution: ``poll_state`` and ``cache``, shrunk by ``payload_compaction``.
+- Read by the observer: ``services``, ``observation`` and one invocation's ``loop_context``.
 - Returned by the decisions: ``moves``, ``events``, ``actions`` and ``notifications``, in a
-  ``plan``.
+  ``duty_result``.
 """

@@ -1,6 +1,6 @@
-"""Every change that the guard can make. Decisions return these, and the executor does them.
+"""Every change that the guard can make. Decisions return actions, and the executor performs them.
 
-The messages are in ``notifications``.
+The actions that send a message are in ``notifications``.
 """
 
 from __future__ import annotations
@@ -20,19 +20,21 @@ from quorumshift.guard.model.versions import Version
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """``node``: the node or service that it is about. ``why``: its reason. Both are for the log."""
+    """The base class of all actions. ``node`` (the affected node or service) and ``why`` are
+    logged."""
 
     name: ClassVar[str] = ""
-    """What the log calls it. Empty: it is bookkeeping, and is logged only for debugging."""
+    """The action's name in the log. Unnamed actions are bookkeeping, and only logged for
+    debugging."""
     node: str = field(default="", kw_only=True)
     why: str = field(default="", kw_only=True)
     may_fail: bool = field(default=False, kw_only=True)
-    """A refusal or an outage becomes its result, and is not raised."""
+    """Whether a refusal or an outage is returned in ``Result.error`` instead of being raised."""
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """How an action has ended, ``at`` this time. Each action says what its ``value`` is."""
+    """The result of an action that ended ``at`` this time. ``value`` is what the action returns."""
 
     at: float
     value: Any = None
@@ -41,7 +43,7 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Overrule(Action):
-    """An operator has overruled the guard. ``how``: the command or option. It is only logged."""
+    """Log that an operator has overruled the guard. ``how`` is the command or option used."""
 
     name = "overrule"
     how: str
@@ -52,8 +54,10 @@ class Overrule(Action):
 
 @dataclass(frozen=True, slots=True)
 class TakeStep(Action):
-    """Lock, release, drain or stop a node, or change the members. ``cluster``: the observation that
-    it follows from. It is not tried after ``expires``."""
+    """Lock, release, drain or stop a node, or change the membership.
+
+    The step is based on the ``cluster`` observation, so it isn't attempted after ``expires``.
+    """
 
     name = "step"
     step: Step
@@ -79,14 +83,14 @@ class ReleaseLocks(Action):
 
 @dataclass(frozen=True, slots=True)
 class CompareCopies(Action):
-    """Have the members hash their data. Its value is the ``Comparison``."""
+    """Have the members hash their data, and return the ``Comparison``."""
 
     cluster: ClusterObservation
 
 
 @dataclass(frozen=True, slots=True)
 class CheckNode(Action):
-    """Run the team's checks on a new node. Its value is ``passed``, with what they have found."""
+    """Run the team's checks on a new node, and return ``passed`` updated with their findings."""
 
     name = "check"
     address: str
@@ -96,8 +100,8 @@ class CheckNode(Action):
 
 @dataclass(frozen=True, slots=True)
 class Bootstrap(Action):
-    """Start the cluster if it has never run. With ``cluster``: report if all its members are lost.
-    Its value says why there is no cluster."""
+    """Start the cluster if it has never run or, given ``cluster``, report the loss of all its
+    members. Returns the reason if there is no cluster."""
 
     cluster: ClusterObservation | None = None
 
@@ -109,7 +113,7 @@ class ForgetBootstrap(Action):
 
 @dataclass(frozen=True, slots=True)
 class BootstrapChanged(Action):
-    """One of these two has changed the bootstrap's record. It is only logged."""
+    """Log that ``Bootstrap`` or ``ForgetBootstrap`` has changed the bootstrap record."""
 
     name = "bootstrap"
 
@@ -119,21 +123,21 @@ class BootstrapChanged(Action):
 
 @dataclass(frozen=True, slots=True)
 class RegisterVersion(Action):
-    """Find or register an active revision that runs this version. Its value is the ARN."""
+    """Find or register an active revision that runs this version, and return its ARN."""
 
     version: Version
 
 
 @dataclass(frozen=True, slots=True)
 class RegisterUnpinned(Action):
-    """The same for a copy of a pinned revision that has the team's tags again."""
+    """Find or register a copy of a pinned revision that uses the team's image tags again."""
 
     revision: str
 
 
 @dataclass(frozen=True, slots=True)
 class RegisterWithImage(Action):
-    """The same for a copy of ``revision`` with the image of the revision ``image_of``."""
+    """Find or register a copy of ``revision`` that has the image of revision ``image_of``."""
 
     revision: str
     image_of: str
@@ -141,7 +145,7 @@ class RegisterWithImage(Action):
 
 @dataclass(frozen=True, slots=True)
 class RegisterContents(Action):
-    """The same for a successor of ``revision`` with these ``contents``, which may hold secrets."""
+    """Find or register a successor of ``revision`` with ``contents``, which may hold secrets."""
 
     revision: str
     contents: dict[str, Any] = field(repr=False)
@@ -152,8 +156,10 @@ Register = RegisterVersion | RegisterUnpinned | RegisterWithImage | RegisterCont
 
 @dataclass(frozen=True, slots=True)
 class Deploy(Action):
-    """Start a deployment of the service ``node``. Its value is the ``Target``. ``if_full``: is done
-    instead if ECS takes no further deployment."""
+    """Start a deployment of the service named ``node``, and return its ``EcsDeploymentRef``.
+
+    If ECS accepts no more deployments for the service, ``if_full`` is performed instead.
+    """
 
     name = "deploy"
     revision: str | Register
@@ -163,19 +169,19 @@ class Deploy(Action):
 
 @dataclass(frozen=True, slots=True)
 class Abandon(Action):
-    """Have ECS roll the deployment of the service ``node`` back, which keeps its old tasks. Its
-    value says whether ECS does."""
+    """Ask ECS to roll back the service named ``node``, which keeps its old tasks running. Returns
+    whether ECS did so."""
 
     name = "roll back"
     otherwise: Deploy | None = None
-    """Is done if ECS does not, and then gives the value."""
+    """The action to perform, and whose value to return, if ECS doesn't roll back."""
     no_newer_than: float | None = None
-    """It does not count if ECS does it with a deployment that was created after this time."""
+    """The rollback doesn't count if ECS uses a deployment that was created after this time."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tag(Action):
-    """Set tags of a service, and remove those with the keys ``without``."""
+    """Set ``tags`` on a service, and remove the tags whose keys are in ``without``."""
 
     service: ServiceState
     tags: Mapping[str, str] = field(default_factory=dict)
@@ -202,8 +208,8 @@ class Machine(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class StartExecution(Action):
-    """Start the execution that follows the one named ``after``. Of several callers only one does.
-    Its value is the name, which begins with ``kind``."""
+    """Start the execution that follows the one named ``after``, and return its name, which begins
+    with ``kind``. Concurrent callers start only one execution."""
 
     name = "start execution"
     machine: Machine
@@ -214,7 +220,7 @@ class StartExecution(Action):
 
 @dataclass(frozen=True, slots=True)
 class SaveSnapshot(Action):
-    """Save the cluster's data as ``file`` within ``seconds``. Its value is the place and size."""
+    """Save the cluster's data as ``file`` within ``seconds``. Returns the location and size."""
 
     name = "snapshot"
     file: str
@@ -231,7 +237,7 @@ class DeleteSnapshot(Action):
 
 @dataclass(frozen=True, slots=True)
 class StopBuild(Action):
-    """Stop the build of this execution (ARN). Its value is the build's id, if it still ran."""
+    """Stop the build of this execution (an ARN). Returns the build's ID if it was running."""
 
     name = "stop build"
     execution: str
@@ -258,8 +264,10 @@ class Rewrite(Action):
 
 @dataclass(frozen=True, slots=True)
 class ClaimTurn(Action):
-    """Promise to observe ``at`` this time, unless another reconciler has promised it for later than
-    ``after``. Its value says whether the turn is ours."""
+    """Claim the job of observing the cluster ``at`` this time, and return whether that succeeded.
+
+    The claim fails if another reconciler is already going to observe later than ``after``.
+    """
 
     at: float
     after: float
@@ -267,7 +275,7 @@ class ClaimTurn(Action):
 
 @dataclass(frozen=True, slots=True)
 class AddEvidence(Action):
-    """Store a check, a question or an answer of a deployment."""
+    """Store a deployment's check result, approval request or approval response."""
 
     deployment: str
     result: HookResult

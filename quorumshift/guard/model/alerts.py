@@ -1,8 +1,8 @@
 """Defines the severity of each event, and which events open an alert that must be resolved.
 
 A new ``Event`` needs an entry in ``KINDS`` and a row in docs/reference/monitoring.md. A kind with
-an ``all_clear`` opens an alert, which the executor stores as a ``OpenAlert``. A duty resolves it with
-the ``Over`` action; see ``decisions.duties.all_clear``.
+an ``all_clear`` opens an alert, which the executor stores as an ``OpenAlert``. A duty resolves it
+with the ``ResolveAlert`` action; see ``decisions.duties.all_clear``.
 """
 
 from __future__ import annotations
@@ -17,30 +17,30 @@ class Severity(StrEnum):
     """Who should read a message, and when."""
 
     CRITICAL = "critical"
-    """Wake somebody up. Only a trouble is critical, so that each page is resolved."""
+    """Pages someone. Only events that open an alert are critical, so every page gets resolved."""
     WARNING = "warning"
-    """It can wait for the morning."""
+    """Can wait until the morning."""
     INFO = "info"
 
 
 @dataclass(frozen=True, slots=True)
 class AlertKind:
-    """The messages of one ``event``. Teams filter by that name, so it never changes."""
+    """How one ``event`` is reported. Teams filter by the event's name, so it must never change."""
 
     event: Event
     severity: Severity
     all_clear: str = ""
-    """The title of the message which says that the trouble is over."""
+    """The title of the notification that resolves the alert. Empty if the event opens none."""
     causes: tuple[str, ...] = ()
-    """How the causes begin that keep its messages from being repeated. The all-clear forgets them,
-    so that a trouble which returns is reported again."""
+    """The prefixes of the messages' deduplication keys. Resolving the alert deletes those keys, so
+    that a recurring problem is reported again."""
     all_clear_if_observing: str = ""
-    """The title for a guard that only observes, where ``all_clear`` would promise protection."""
+    """The title to use in observe-only mode, if ``all_clear`` would promise protection."""
 
 
 @dataclass(frozen=True, slots=True)
 class OpenAlert:
-    """One that was reported, first at ``since``, and has had no all-clear."""
+    """An alert that was first sent at ``since``, and hasn't been resolved."""
 
     event: str
     since: float
@@ -49,7 +49,7 @@ class OpenAlert:
 
 @dataclass(frozen=True, slots=True)
 class Logged:
-    """The open troubles that were reported while the table was down."""
+    """The open alerts that were sent while the DynamoDB table was unavailable."""
 
     troubles: tuple[OpenAlert, ...] = ()
 
@@ -128,7 +128,6 @@ _LEGACY_TITLES = {
 
 
 def kind_of(event: str) -> AlertKind:
-    """Look up an event's kind."""
     return _BY_EVENT.get(event, OTHER)
 
 
@@ -136,17 +135,17 @@ def classify(subject: str) -> Event:
     """Infer the event of an outcome that release 0.5.0 or earlier stored only as text."""
     title = subject.partition(": ")[2]
     return next(
-        (event for old, event in _LEGACY_TITLES.items() if title.startswith(old)), Event.OTHER
+        (event for prefix, event in _LEGACY_TITLES.items() if title.startswith(prefix)), Event.OTHER
     )
 
 
-def after_report(troubles: tuple[OpenAlert, ...], new: OpenAlert) -> tuple[OpenAlert, ...]:
-    """Return the open troubles after a message. One that has paged once stays marked so."""
-    old = next((trouble for trouble in troubles if trouble.event == new.event), new)
-    merged = OpenAlert(new.event, old.since, old.has_paged or new.has_paged)
-    return (merged, *after_all_clear(troubles, new.event))
+def after_report(open_alerts: tuple[OpenAlert, ...], new_alert: OpenAlert) -> tuple[OpenAlert, ...]:
+    """Return the open alerts with ``new_alert`` first. If its event already had an alert, keep that
+    alert's start time and whether it has paged anyone."""
+    existing = next((alert for alert in open_alerts if alert.event == new_alert.event), new_alert)
+    merged = OpenAlert(new_alert.event, existing.since, existing.has_paged or new_alert.has_paged)
+    return (merged, *after_all_clear(open_alerts, new_alert.event))
 
 
-def after_all_clear(troubles: tuple[OpenAlert, ...], event: str) -> tuple[OpenAlert, ...]:
-    """Return the open troubles without this one."""
-    return tuple(trouble for trouble in troubles if trouble.event != event)
+def after_all_clear(open_alerts: tuple[OpenAlert, ...], event: str) -> tuple[OpenAlert, ...]:
+    return tuple(alert for alert in open_alerts if alert.event != event)

@@ -1,9 +1,9 @@
-"""Decides what a poll must read again. An account's clusters share AWS's quotas.
+"""Caches what an execution has read, because all clusters in an account share AWS's quotas.
 
 ``ListTasks`` and ``DescribeTasks`` share 20 calls a second (ECS API Reference, "Request
-throttling"). So an execution keeps the ARNs of the tasks. They may only tell it to go on waiting:
-before it does anything, it lists them again. It also keeps its record, and goes on with that while
-the table does not answer.
+throttling"), so an execution caches the task ARNs. It only relies on them to keep waiting, and
+lists the tasks again before it acts. It also caches its deployment record, so that it can continue
+while the DynamoDB table is unavailable.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import Services
 from quorumshift.guard.model.state import GuardState
 
-_KEPT_SECONDS = 120.0
+_MAX_LISTING_AGE_SECONDS = 120.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,29 +27,34 @@ class Cache:
     record: DeploymentRecord
     identity: Identity
     read_at: float = 0.0
-    """Before then the table is not asked, because it has not answered."""
+    """The earliest time at which to try the table again, after it has failed to respond."""
     unsaved: bool = False
-    """The table lacks the last changes of ``record``."""
+    """Whether ``record`` has changes that couldn't be saved to the table."""
     tasks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Service → the ARNs of its running and stopped tasks."""
     counts: Mapping[str, str] = field(default_factory=dict)
     """Service → how many tasks each of its deployments had when they were listed."""
     changed_at: float = 0.0
-    """When those numbers last changed."""
+    """When ``counts`` last changed."""
     listed_at: float = 0.0
-    """When nothing was taken from the cache."""
+    """When the tasks of every service were last listed, without using the cache."""
 
     def unchanged(self, services: Services, now: float) -> dict[str, tuple[str, ...]]:
-        """Return the tasks of those services in which ECS has started and stopped none."""
-        same = (
+        """Return the cached task ARNs of each service whose task counts haven't changed, unless the
+        cache is too old."""
+        unchanged = (
             service.name for service in services if service.counts == self.counts.get(service.name)
         )
-        return {name: self.tasks[name] for name in same if now - self.listed_at < _KEPT_SECONDS}
+        return {
+            name: self.tasks[name]
+            for name in unchanged
+            if now - self.listed_at < _MAX_LISTING_AGE_SECONDS
+        }
 
     def after_listing(
         self, services: Services, tasks: Mapping[str, tuple[str, ...]], now: float
     ) -> Cache:
-        """Return the cache with these tasks."""
+        """Return a copy with these task ARNs, the services' current counts and updated times."""
         counts = {service.name: service.counts for service in services}
         return replace(
             self,
@@ -60,37 +65,43 @@ class Cache:
         )
 
     def over(self, stored: GuardState | None) -> GuardState:
-        """Return the stored state with the changes that it lacks, unless somebody has ended the
-        deployment meanwhile. ``None``: the table cannot be read."""
+        """Return the stored state with the cached record's unsaved changes applied.
+
+        The operator's stored pause and skipped rules are kept. If someone has ended the deployment
+        meanwhile, the stored state wins. ``stored`` is ``None`` if the table can't be read.
+        """
         if stored is None or stored.record is None:
             return GuardState.of(self.record)
-        ended = (
+        was_ended_elsewhere = (
             self.record.status is RecordStatus.RUNNING
             and stored.record.status is not RecordStatus.RUNNING
         )
-        lacks = self.unsaved and stored.record.id == self.record.id and not ended
-        if not lacks:
+        needs_merge = (
+            self.unsaved and stored.record.id == self.record.id and not was_ended_elsewhere
+        )
+        if not needs_merge:
             return stored
         record = replace(self.record, paused=stored.record.paused, skips=stored.record.skips)
         if not (stored.record.lacks_snapshot or record.snapshot_is_old):
-            record = replace(record, lacks_snapshot="")  # that is how its skip is stored
-        return replace(stored, record=record)  # with what the operator has asked for meanwhile
+            record = replace(record, lacks_snapshot="")  # the operator has skipped the snapshot
+        return replace(stored, record=record)
 
 
 class Applied(NamedTuple):
-    """What an event has led to. ``unsaved``: the table lacks it."""
+    """The result of applying an event or saving the state. ``unsaved`` means that the new state
+    couldn't be written to the table."""
 
     state: GuardState
     refusal: str = ""
     unsaved: bool = False
     services: Services = ()
-    """What the event has met."""
+    """The services as they were when the event was applied."""
     rolls_back: bool = False
     withdrawn: tuple[str, ...] = ()
-    """The services whose deployment ECS has given up for it."""
+    """The services whose deployment ECS has cancelled as a result."""
 
     def kept_in(self, cache: Cache) -> Cache:
-        """Return an execution's cache with it, unless a later deployment has the state now."""
+        """Return the cache with the resulting record, unless that belongs to another deployment."""
         record = self.state.record
         if record is None or record.id != cache.record.id:
             return cache

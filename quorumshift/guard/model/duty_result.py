@@ -14,7 +14,7 @@ from quorumshift.guard.model.state import GuardState
 
 
 class LoopControl(Enum):
-    """Where the loop goes on after a plan."""
+    """Where the loop continues after a duty."""
 
     NEXT_DUTY = auto()
     SAME_DUTY = auto()
@@ -25,7 +25,8 @@ class LoopControl(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Save:
-    """Store ``state``, unless the table no longer has ``over``. ``None``: it has not answered."""
+    """A conditional write: store ``state`` only if the table still contains ``over``, which is
+    ``None`` if the table couldn't be read."""
 
     state: GuardState
     over: GuardState | None
@@ -33,17 +34,17 @@ class Save:
 
 @dataclass(frozen=True, slots=True)
 class DutyResult:
-    """The loop takes ``known``, stores the ``change``, does the ``actions`` up to the first that
-    fails, and sleeps."""
+    """A duty's instructions. The loop adopts ``context``, stores the ``change``, performs the
+    ``actions`` until one fails, sleeps, and continues as ``then`` says."""
 
     known: LoopContext
     actions: Sequence[Action] = ()
     change: Save | Event | None = None
     steps_without_table: tuple[StepKind, ...] = ()
-    """Asks for the routine ``WITHOUT_TABLE``, with these kinds of steps."""
+    """If set, the loop runs the ``WITHOUT_TABLE`` routine, which may take these kinds of steps."""
     sleep: float = 0.0
     then: LoopControl = LoopControl.NEXT_DUTY
 
 
 Duty = Callable[[LoopContext], DutyResult | None]
-"""One thing that the guard looks after. It is pure, and returns ``None`` if nothing is due."""
+"""One of the guard's jobs, as a pure function. It returns ``None`` if there's nothing to do."""

@@ -1,4 +1,4 @@
-"""What can happen to a deployment. ``change`` says what follows from each."""
+"""The events that can happen to a deployment. ``decisions.change`` applies them to the state."""
 
 from __future__ import annotations
 
@@ -19,18 +19,17 @@ class Requested:
     """An execution is ready to deploy, or to follow what ECS deploys."""
 
     execution: str
-    """Its ARN."""
+    """The execution's ARN."""
     request: Request
     revision: str
-    """ARN of what the first service gets."""
+    """The ARN of the revision for the first service."""
     automatic: bool = False
-    """The reconciler has started it, and not the operator."""
+    """Whether the reconciler started the execution, rather than an operator."""
     irreversible: bool = False
-    """The request says so, and is known to change something."""
+    """Whether the request is marked as irreversible, and is known to change something."""
     unfit: str = ""
     due: Mapping[str, ReplacementReason] = field(default_factory=dict)
     firing: tuple[str, ...] = ()
-    """The alarms that fire now."""
     firing_since: Mapping[str, float] = field(default_factory=dict)
     """Alarm → when it began to fire, as far as that is known."""
     lacks_snapshot: str = ""
@@ -42,7 +41,7 @@ class AtRest:
 
     facts: ClusterAnalysis
     steady: bool = False
-    """All voters are healthy, and the same were ten minutes ago."""
+    """Whether all voters are healthy, and are the same tasks as ten minutes ago."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,21 +51,21 @@ class Unwatched:
 
 @dataclass(frozen=True, slots=True)
 class Unlocked:
-    """The operator has unlocked nodes, or has ended that."""
+    """The operator has unlocked nodes, or has ended an unlock."""
 
     unlock: Unlock
 
 
 @dataclass(frozen=True, slots=True)
 class OfDeployment:
-    """An event that counts only while the deployment with this id is the newest."""
+    """An event that is ignored unless ``deployment`` is the ID of the newest deployment."""
 
     deployment: str
 
 
 @dataclass(frozen=True, slots=True)
 class Updated(OfDeployment):
-    """ECS has accepted our UpdateService for these services, forward or back."""
+    """ECS has accepted the guard's UpdateService calls. ``back`` is true for a rollback."""
 
     targets: Mapping[str, EcsDeploymentRef]
     back: bool = False
@@ -76,7 +75,8 @@ class Updated(OfDeployment):
 
 @dataclass(frozen=True, slots=True)
 class Observed(OfDeployment):
-    """Its execution has read the services. ``shown``: the targets that were primary before."""
+    """The execution has read the services. ``shown`` holds the targets that ECS has previously
+    listed as primary."""
 
     shown: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
     unfit: str = ""
@@ -86,68 +86,71 @@ class Observed(OfDeployment):
 
 @dataclass(frozen=True, slots=True)
 class Completed(OfDeployment):
-    """Every node is replaced, and the cluster is whole. ``baked``: what its bakes have proven."""
+    """Every node is replaced and healthy. ``baked`` identifies what has passed a bake."""
 
     baked: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class FailureDetected(OfDeployment):
-    """It must not go on. ``urgent``: a hold would not last."""
+    """The deployment must not continue. ``urgent`` means that a hold wouldn't last."""
 
     why: str
     urgent: bool = False
     of_cluster: bool = False
     """The evidence is about the whole cluster, and not about a new task."""
     blameless: bool = False
-    """There is no evidence: the guard cannot judge the version, or cannot keep holding it."""
+    """The version isn't known to be bad, but the guard can't assess it or keep holding it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Expiring(OfDeployment):
-    """ECS does not renew the locks that keep it from the old tasks."""
+    """ECS refuses to renew the locks that protect the old tasks."""
 
     why: str
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotTried(OfDeployment):
-    """The snapshot that it waits for was tried again. ``error``: empty if it is saved."""
+    """The snapshot that the deployment needs was retried. ``error`` is empty on success."""
 
     error: str
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotOutdated(OfDeployment):
-    """Its first node waits, so the snapshot must be saved again afterwards."""
+    """The first replacement is delayed, so a new snapshot is needed before it begins."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stuck(OfDeployment):
-    """It can go neither on nor back. ``frozen``: only until a freeze ends."""
+    """The deployment can neither continue nor roll back; if ``frozen``, until a freeze ends."""
 
     why: str
     frozen: bool = False
     overdue: bool = False
-    """Nothing speaks against its version."""
+    """The deployment timed out or lost its execution, but its version hasn't failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stopped(OfDeployment):
-    """The operator wants it rolled back. ``preempted``: for another deployment."""
+    """The operator wants a rollback; if ``preempted``, to make way for another deployment."""
 
     preempted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Straggling(OfDeployment):
-    """During its rollback, some services still head for another version than the good one."""
+    """During a rollback, some services are still deploying a version other than the good one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Orphaned(OfDeployment):
-    """Its execution has ended before it. ``succeeded``: it could only not store the end.
-    ``preempted``: another deployment waits to take its place."""
+    """The execution has ended, but its deployment is still open.
+
+    ``succeeded``: the execution succeeded, and only failed to store that.
+    ``preempted``: another deployment is waiting to take over.
+    """
 
     succeeded: bool = False
     preempted: bool = False
@@ -157,14 +160,14 @@ class Orphaned(OfDeployment):
 
 @dataclass(frozen=True, slots=True)
 class Paused(OfDeployment):
-    """The operator wants no further node replaced for now. ``by``: who; empty: it may go on."""
+    """The operator named in ``by`` has paused the deployment. An empty ``by`` ends the pause."""
 
     by: str
 
 
 @dataclass(frozen=True, slots=True)
 class Skipping(OfDeployment):
-    """The operator lets it pass a rule."""
+    """The operator lets the deployment skip a rule."""
 
     rule: Rule
 
@@ -174,7 +177,7 @@ Event = Requested | AtRest | Unwatched | Unlocked | OfDeployment
 
 @dataclass(frozen=True, slots=True)
 class TransitionContext:
-    """What ECS shows when an event happens, and the keys that matter."""
+    """The state of the ECS services when an event happens, and the relevant settings."""
 
     services: Services
     now: float
@@ -193,7 +196,7 @@ class TransitionContext:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What to store, and what to do afterwards."""
+    """The state to store after an event, and what to do afterwards."""
 
     state: GuardState
     rolls_back: bool = False
@@ -201,4 +204,4 @@ class Outcome:
     refusal: str = ""
     """Why a request or a stop has changed nothing."""
     withdraws: tuple[str, ...] = ()
-    """The services whose deployment ECS must give up, so that their old tasks are current."""
+    """The services whose deployment ECS must cancel, so that their old tasks are current again."""

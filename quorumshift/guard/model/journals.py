@@ -1,4 +1,4 @@
-"""What the table keeps beside the state: the cluster's identity, and what was reported."""
+"""The DynamoDB items besides the state, such as the cluster's identity and the sent alerts."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ class Journal(StrEnum):
 
     IDENTITY = "identity"
     DONE = "done"
-    """The last ending of a deployment after which the request ``done`` was sent."""
+    """The ID and status of the last unfinished deployment for which ``done`` was sent."""
     EMPTIED = "emptied"
     """When the cluster was last seen scaled to zero."""
     DUE = "due"
@@ -19,43 +19,44 @@ class Journal(StrEnum):
     OUTAGES = "outages"
     GAPS = "gaps"
     TROUBLES = "troubles"
-    """Those that were reported, and have had no all-clear."""
+    """The alerts that were sent and haven't been resolved."""
     TURN = "turn"
-    """When a reconciler is going to observe for all events until then, and its random number."""
+    """When one reconciler will observe on behalf of all events so far, and its random number."""
     UNLOCKS = "unlocks"
     SIGHTINGS = "sightings"
+    """The ``ObserveOnlyState``."""
     BACKUP = "backup"
     NO_BACKUP = "noBackup"
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The cluster when it was last seen healthy. Without members, none is known."""
+    """Identifies the cluster as it was last seen healthy. Without members, no cluster is known."""
 
     cluster: str = ""
-    """Its id; empty: the server has none."""
+    """The cluster ID, or an empty string if this type of server has none."""
     members: tuple[str, ...] = ()
     """The Raft ids of its voters."""
     log: tuple[int, ...] = ()
-    """How far its log was applied. Every later leader has these entries (dissertation, section
-    3.6.1). A server that counts the entries of each term anew has the term first."""
+    """The applied log position. Every later leader has these entries (Raft dissertation, section
+    3.6.1). If the server restarts its index in each term, the term comes first."""
 
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """The last daily snapshot: ``at`` which time it began, and ``of`` which cluster it is."""
+    """The last daily snapshot. ``at`` is its start time, and ``of`` identifies the cluster."""
 
     series: str = ""
-    """See ``retention``. Empty: the next one begins a series."""
+    """The snapshot's series (see ``retention``). If empty, the next snapshot begins a new one."""
     at: float = 0.0
     of: Identity = Identity()
     error: str = ""
-    """Why the last try since then has failed."""
+    """Why the latest attempt since this snapshot failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class SentAlert:
-    """A trouble that was reported so many ``times``, the last one ``at``."""
+    """Records how many ``times`` an alert was sent, and when (``at``) it was last sent."""
 
     cause: str
     at: float
@@ -64,12 +65,12 @@ class SentAlert:
 
 @dataclass(frozen=True, slots=True)
 class Reported:
-    """What the periodic reconciler saw and said last."""
+    """The cluster's health as the periodic reconciler last observed and reported it."""
 
     healthy: tuple[str, ...] = ()
     """The tasks of the healthy voters."""
     told: int | None = None
-    """How many were healthy by its last message; ``None``: nothing was wrong."""
+    """The number of healthy voters in the last message, or ``None`` if nothing was wrong."""
     told_at: float = 0.0
     times: int = 0
-    """How many messages have said the same."""
+    """How many consecutive messages have reported that number."""

@@ -1,9 +1,11 @@
-"""What one invocation of the loop knows. It is the only input of a duty.
+"""Holds what one invocation of the guard's loop knows, which is a duty's only input.
 
-Most runs need only a few of the things that can be read, and must not fail because a service that
-they do not need is down. So each is a :class:`LazyInput`, which is absent at first. A duty that asks
-for an absent one raises :class:`InputNotLoaded`. The loop then has the observer read it, and asks the duty
-again. The duty itself does no I/O, so a test gives it all that it needs in advance.
+A *duty* is one of the guard's jobs, and a *round* is one pass through the duties.
+
+Most invocations need only a few inputs, and must not fail because an unrelated AWS service is down.
+So each input is a :class:`LazyInput`, and accessing one that isn't loaded raises
+:class:`InputNotLoaded`. The loop then has the observer read it, and calls the duty again. The duty
+itself does no I/O, so a test supplies all of its inputs in advance.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ T = TypeVar("T")
 
 
 class InputNotLoaded(Exception):
-    """A duty needs the reading with this ``name``."""
+    """A duty needs the lazy input called ``name``."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -66,17 +68,17 @@ class Polled:
 
     observation: Observation
     stored: GuardState | None
-    """``None``: the table has not answered, or belongs to a later deployment."""
+    """The table's state, or ``None`` if it's unavailable or belongs to a later deployment."""
     state: GuardState
-    """With what the table lacks, and before the services have added to it."""
+    """The state including unsaved changes, before it's updated from the services."""
     cache: Cache
     is_thorough: bool
-    """Otherwise the tasks came from the cache, and it may only go on waiting."""
+    """Whether the tasks were listed afresh. With cached tasks, the execution may only wait."""
 
 
 @dataclass(frozen=True, slots=True)
 class OldLocks:
-    """Service → its tasks whose locks are due for renewal. ``errors``: why some are not known."""
+    """The tasks whose locks are due for renewal, by service, and any errors in reading them."""
 
     tasks: Mapping[str, tuple[str, ...]]
     errors: tuple[str, ...] = ()
@@ -84,13 +86,13 @@ class OldLocks:
 
 @dataclass(frozen=True, slots=True)
 class Invocation:
-    """Why the loop runs. Nothing of this changes meanwhile."""
+    """The parameters of one run of the loop, which stay the same in all of its rounds."""
 
     began: float
     first: PollState
-    """What the invocation before has left."""
+    """The poll state that the previous invocation returned."""
     seconds: float = 0.0
-    """For how long it may go on."""
+    """How long the invocation may keep polling."""
     is_scheduled: bool = False
     maintains: bool = False
     """Whether to look for nodes that AWS is going to stop."""
@@ -99,7 +101,7 @@ class Invocation:
     polls: int = 0
     """How many invocations that execution has had."""
     snapshot: SavedSnapshot | None = None
-    """How the deployment's last try of a snapshot has ended."""
+    """The result of the deployment's latest snapshot attempt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,30 +112,30 @@ class Notes:
     tried_steps: tuple[Step, ...] = ()
     has_renewed: bool = False
     deployed: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
-    """Our deployments that the record lacks so far."""
+    """The ECS deployments that the guard has started, but hasn't added to the record yet."""
     unstored_check: HookResult | None = None
     outage: str = ""
     """Which nodes the last observation has shown as down."""
     has_turn: bool | None = None
-    """Whether this reconciler observes for a burst of events; ``None``: it has not asked."""
+    """Whether this reconciler observes for a burst of events, or ``None`` before it has asked."""
     has_waited: bool = False
     is_followed: bool = False
-    """An execution of ``deploy`` has the open deployment."""
+    """Whether a running ``deploy`` execution is following the open deployment."""
     no_cluster: str = ""
-    """Why the bootstrap finds none."""
+    """Why the bootstrap found no cluster."""
     hold_ends_because: str = ""
     hold_goes_back: bool = False
     first_observation: Observation | None = None
-    """The one whose troubles a second observation must confirm."""
+    """The observation whose problems a second observation must confirm."""
     done: tuple[str, ...] = ()
     failed: tuple[str, ...] = ()
     news: tuple[str, ...] = ()
     gaps: tuple[ProtectionGap, ...] = ()
-    """These four are the result of a reconciler."""
+    """With ``done``, ``failed`` and ``news``, this makes up the reconciler's result."""
     tolerance: int | None = None
-    """For the metric; ``None``: it was not measured."""
+    """The value for the tolerance metric, or ``None`` if it wasn't measured."""
     next_poll: int | None = None
-    """Seconds until the repair loop or the watch goes on; ``None``: it is done."""
+    """The delay until the repair loop or the watch polls again, or ``None`` to end it."""
 
 
 _UNDECIDED = Decision(PollState.without_execution(0.0), GuardState(), Move(""))
@@ -141,8 +143,8 @@ _UNDECIDED = Decision(PollState.without_execution(0.0), GuardState(), Move(""))
 
 @dataclass(frozen=True, slots=True)
 class LoopContext:
-    """The fields are given or decided, and the readings are read. A round begins without the
-    readings and the decision of the last one."""
+    """The loop's settings, its progress so far, and the inputs that it loads on demand. Each round
+    starts without the previous round's inputs and decision."""
 
     limits: GuardSettings
     policy: Policy
@@ -152,12 +154,13 @@ class LoopContext:
     notes: Notes = field(default_factory=Notes)
     decision: Decision = _UNDECIDED
     next_round_seconds: float | None = None
-    """Seconds until the next round, once an action of this one has settled that."""
+    """The delay until the next round. It's ``None`` until this round has acted."""
     applied: Applied | None = None
-    """What the last event or save has led to; ``None``: another actor has saved first."""
+    """The result of the last event or save, or ``None`` if another actor saved first."""
     must_be_thorough: bool = False
+    """Whether the poll must list the tasks instead of using the cache."""
     must_ask_table: bool = False
-    """Both say how a poll reads again: not from its cache, and although the table has failed."""
+    """Whether the poll must try the table even though it has failed recently."""
     inputs: Mapping[str, Any] = field(default_factory=dict)
 
     stored = LazyInput[GuardState]()
@@ -198,31 +201,31 @@ class LoopContext:
 
     @property
     def is_scaled_to_zero(self) -> bool:
-        """See ``GuardSettings``."""
+        """Whether every service's desired count is zero, and the configuration allows that."""
         return self.limits.is_scaled_to_zero(self.observation.services, self.observation.missing)
 
-    def with_input(self, reading: LazyInput[T], value: T) -> LoopContext:
-        """Return it with this value of a reading."""
-        return replace(self, inputs={**self.inputs, reading.name: value})
+    def with_input(self, lazy_input: LazyInput[T], value: T) -> LoopContext:
+        """Return a copy in which ``lazy_input`` is loaded and has this value."""
+        return replace(self, inputs={**self.inputs, lazy_input.name: value})
 
-    def without(self, *readings: LazyInput[Any]) -> LoopContext:
-        """Return it without these readings, so that they are read again if they are needed."""
-        names = {reading.name for reading in readings}
-        kept = {name: value for name, value in self.inputs.items() if name not in names}
-        return replace(self, inputs=kept)
+    def without(self, *lazy_inputs: LazyInput[Any]) -> LoopContext:
+        """Return a copy without these inputs, so that they're read again when needed."""
+        names = {lazy_input.name for lazy_input in lazy_inputs}
+        inputs = {name: value for name, value in self.inputs.items() if name not in names}
+        return replace(self, inputs=inputs)
 
     def with_notes(self, notes: Notes) -> LoopContext:
-        """Return it with these notes."""
         return replace(self, notes=notes)
 
     def with_news(self, sentence: str) -> LoopContext:
-        """Return it with one more sentence for the message about what a reconciler has done."""
+        """Return a copy that adds a sentence to the message about what the reconciler has done."""
         return self.with_notes(replace(self.notes, news=(*self.notes.news, sentence)))
 
     def next_round(self) -> LoopContext:
-        """Return what the next round begins with. The identity is read once for an invocation."""
+        """Return the context for the next round, without the decision or the loaded inputs. Only
+        the cluster's identity stays loaded, because it's read once per invocation."""
         name = LoopContext.identity.name
-        kept = {name: self.identity} if name in self.inputs else {}
+        inputs = {name: self.identity} if name in self.inputs else {}
         return LoopContext(
             self.limits,
             self.policy,
@@ -230,5 +233,5 @@ class LoopContext:
             self.now,
             self.poll,
             self.notes,
-            inputs=kept,
+            inputs=inputs,
         )

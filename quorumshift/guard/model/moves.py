@@ -15,12 +15,12 @@ from quorumshift.guard.model.state import GuardState
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """A step, or what to wait for."""
+    """The next step to take, or the reason to wait."""
 
     reason: str
     step: Step | None = None
     shared: bool = False
-    """The step is safe beside any other actor."""
+    """Whether the step is safe even if another execution or reconciler acts at the same time."""
     at_rest: bool = False
     """No change of members is under way, and every voter that can be locked is locked."""
     whole: bool = False
@@ -28,36 +28,35 @@ class Move:
     pending: bool = True
     """A step may follow that no event of ECS announces."""
     due: tuple[DueNode, ...] = ()
-    """In the order of their turns."""
+    """The nodes to replace, in order."""
     rule: Rule | None = None
-    """The rule that holds the step of the first due node."""
+    """The rule that blocks the first due node's step."""
     compare: bool = False
-    """The members' copies must be compared first."""
+    """Whether the members' data must be compared first."""
     rescues: bool = False
     """The step releases a broken node during an outage."""
 
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """What to store, and what to do."""
+    """The state to store and the work to do after one observation."""
 
     poll: PollState
-    """Its ``meaning`` says whether the execution goes on."""
+    """The next poll state. Its ``assessment`` determines whether the execution continues."""
     state: GuardState
     """To be saved if it differs from the observed one."""
     move: Move
     check: Node | None = None
     """A new voter to run the team's checks on."""
     ask: ApprovalPoint | None = None
-    """An approval to ask for."""
     starts_rollback: bool = False
-    """Services have got the bad version since the rollback began, and must go back too."""
+    """Whether more services have received the bad version since the rollback began."""
     unpins: tuple[str, ...] = ()
-    """The services that must get their revision with its tags, and not our pinned copy."""
+    """The services to redeploy with the team's image tags instead of the pinned digests."""
 
-    def only_waits(self, seen: Observation) -> bool:
-        """Whether nothing is to be done, stored or ended."""
+    def only_waits(self, observation: Observation) -> bool:
+        """Whether the decision is just to keep polling, with no action, failure or state change."""
         deploys = self.starts_rollback or self.unpins
         acts = self.move.step or self.move.compare or self.check or self.ask or deploys
-        goes_on = self.poll.assessment == WAIT and not self.poll.memory.fault
-        return goes_on and not acts and self.state == seen.state
+        keeps_polling = self.poll.assessment == WAIT and not self.poll.memory.fault
+        return keeps_polling and not acts and self.state == observation.state

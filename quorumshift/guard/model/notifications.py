@@ -1,4 +1,4 @@
-"""The messages that a decision can ask for. ``views.messages`` words them."""
+"""The messages that a decision can request. ``views.messages`` writes their text."""
 
 from __future__ import annotations
 
@@ -20,28 +20,27 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Notify(Action):
-    """``once``: it is left out if a message with this cause was sent."""
+    """Send a message, unless one was already sent with the deduplication key ``once``."""
 
     name = "message"
     once: str = field(default="", kw_only=True)
     can_wait: bool = field(default=False, kw_only=True)
-    """It is only a warning, although its kind is critical."""
+    """Whether to downgrade a critical message to a warning."""
 
 
 @dataclass(frozen=True, slots=True)
 class Publish(Action):
-    """A message that is already worded."""
+    """Send a message whose text is already written."""
 
     name = Notify.name
     notification: Notification
     can_wait: bool = False
-    """See ``Notify``."""
+    """Whether to downgrade a critical message to a warning."""
 
 
 @dataclass(frozen=True, slots=True)
 class ResolveAlert(Notify):
-    """The all-clear of a trouble that was first reported at ``since``. ``advice``: what is still to
-    do about the nodes."""
+    """Resolve an alert that opened at ``since``. ``advice`` says what the nodes still need."""
 
     kind: AlertKind
     since: float
@@ -50,7 +49,7 @@ class ResolveAlert(Notify):
 
 @dataclass(frozen=True, slots=True)
 class Waits(Notify):
-    """A deployment waits. ``pause``: for this approval."""
+    """A deployment is waiting. ``pause`` is the approval that it needs, if any."""
 
     deployment: str
     headline: Headline
@@ -106,7 +105,7 @@ class SnapshotMissing(Notify):
 
 @dataclass(frozen=True, slots=True)
 class FailedLate(Notify):
-    """A voter has failed during the watch. ``advice``: for the case that there is no way back."""
+    """A voter failed soon after a deployment. ``advice`` applies if a rollback wouldn't help."""
 
     watch: Watch
     text: str
@@ -115,11 +114,11 @@ class FailedLate(Notify):
 
 @dataclass(frozen=True, slots=True)
 class DeploymentSeen(Notify):
-    """What a guard that only observes has seen of a deployment."""
+    """The report on a deployment in observe-only mode."""
 
     text: str
     lost_quorum: bool | None
-    """``None``: it may have."""
+    """``None`` if the quorum may have been lost, but that isn't certain."""
     advice: str = ""
 
 

@@ -1,4 +1,4 @@
-"""What one decision about the nodes is made from."""
+"""The inputs to a decision about the nodes: the guard's settings and one observation."""
 
 from __future__ import annotations
 
@@ -22,36 +22,36 @@ from quorumshift.guard.model.versions import IrreversibleUpgrades
 
 @dataclass(frozen=True, slots=True)
 class GuardSettings:
-    """The keys of the configuration that the decision needs, besides the policy."""
+    """The configuration values that decisions need in addition to the ``Policy``."""
 
     managed: bool
-    """Whether we change the members."""
+    """Whether the cluster has managed membership rather than static membership."""
     node_seconds: int
     bake_seconds: int
     roll_back_others: bool | None
     compares: bool = False
-    """Whether the server kind can compare its members' copies."""
+    """Whether this type of server can compare its members' data."""
     requests: frozenset[StepKind] = frozenset()
-    """See ``drains``."""
+    """The drain-related steps that the server supports; see ``decisions.drains``."""
     one_way: IrreversibleUpgrades | None = None
     recovers: bool = False
     """Whether ``recover`` can restart a voter as a cluster of its own."""
     votes_by_itself: bool = False
-    """Whether we remove members, and the Raft promotes new ones."""
+    """Whether the server itself promotes new members, so that the guard only removes old ones."""
     may_scale_to_zero: bool = False
     bootstraps: bool = False
     saves_daily: bool = False
     has_checks: bool = False
     services: int = 1
-    """How many are configured."""
 
     def is_removed(self, node: Node) -> bool:
-        """Whether a node is no member, and so need not answer. An unreachable static member only
-        looks like that."""
+        """Whether a node isn't a member, and so needn't respond. This is never true with static
+        membership, where an unreachable member only looks like a non-member."""
         return self.managed and node.role is RaftRole.NON_MEMBER
 
     def situation(self, services: Services, now: float, image_gone: str = "") -> TransitionContext:
-        """Collect the services, the time and the settings that ``change`` needs."""
+        """Collect what's needed to apply an event to the stored state. ``image_gone`` is the
+        reason, if any, why the good version's image can't be pulled."""
         return TransitionContext(
             services=services,
             now=now,
@@ -63,7 +63,8 @@ class GuardSettings:
         )
 
     def is_scaled_to_zero(self, services: Services, missing: Sequence[str]) -> bool:
-        """Whether no service wants a task, and the configuration lets the data go then."""
+        """Whether every service exists and has a desired count of zero, and the configuration
+        allows the data to be lost that way. ``missing`` names the services that don't exist."""
         wants_tasks = any(service.described["desiredCount"] for service in services)
         return self.may_scale_to_zero and not (missing or wants_tasks)
 
@@ -75,9 +76,9 @@ class Observation:
     facts: ClusterAnalysis
     services: tuple[ServiceState, ...]
     tasks: tuple[ServiceTasks, ...]
-    """Of each service."""
+    """The running tasks, grouped by service."""
     state: GuardState
-    """With the record of the execution which asks. Without an execution, with the newest."""
+    """The guard's state, with the polling execution's record or else the newest record."""
     missing: tuple[str, ...] = ()
     """The configured services that are gone."""
     later: str = ""
@@ -85,7 +86,7 @@ class Observation:
     alarms: tuple[Alarm, ...] = ()
     checks: tuple[HookResult, ...] = ()
     frozen: str = ""
-    """Why nothing new is deployed now."""
+    """Why new deployments aren't allowed now, or an empty string outside a freeze."""
     outsiders: tuple[str, ...] = ()
     """The addresses of the voters that belong to no guarded service."""
     unfit: str = ""
@@ -93,7 +94,6 @@ class Observation:
 
     @property
     def record(self) -> DeploymentRecord | None:
-        """That of ``state``."""
         return self.state.record
 
     @property
@@ -141,7 +141,7 @@ class Observation:
 
     @property
     def held(self) -> DeploymentRecord | None:
-        """The record, if it is held with two versions running."""
+        """The deployment record, if the deployment is held with two versions running."""
         return self.record if self.record and self.record.holds_mixed(self.services) else None
 
     @property
@@ -151,8 +151,8 @@ class Observation:
 
     @property
     def tolerance(self) -> int | None:
-        """How many more nodes may fail; ``None``: that is not known. Nobody knows the quorum of
-        declared nodes, so they are taken to spare one, as the rules do."""
+        """How many more nodes may fail, or ``None`` if that's unknown. A declared server's quorum
+        is unknown, so it's assumed to need all nodes but one, as in the deployment rules."""
         cluster = self.facts.observation
         if not self.facts.known or cluster.unsupported:
             return None
@@ -161,38 +161,45 @@ class Observation:
 
     @property
     def unlock(self) -> Unlock | None:
-        """The one that is on."""
+        """The operator's ``quorumshift unlock``, if one is in effect."""
         return self.state.unlocked(self.at)
 
     @property
     def at(self) -> float:
-        """When the nodes were asked."""
+        """When the nodes were queried, in epoch seconds."""
         return self.facts.observation.at
 
 
-def health_text(facts: ClusterAnalysis, services: Sequence[ServiceTasks]) -> str:
-    """Say how many voters are healthy, how many are required, and which nodes are down."""
-    cluster = facts.observation
-    healthy = facts.health.healthy
-    if not facts.known or cluster.unsupported:
-        return " ".join(map(as_sentence, facts.verdict.reasons))
+def health_text(analysis: ClusterAnalysis, services: Sequence[ServiceTasks]) -> str:
+    """Describe how many voters are healthy, how many are required, and which nodes are down. If
+    there are several services, nodes are named by service rather than by address."""
+    cluster = analysis.observation
+    healthy = analysis.health.healthy
+    if not analysis.known or cluster.unsupported:
+        return " ".join(map(as_sentence, analysis.verdict.reasons))
     if cluster.declared:
-        return readiness_text(cluster, facts.health)
+        return readiness_text(cluster, analysis.health)
     required = quorum(len(cluster.voters))
     total = max(len(cluster.voters), cluster.desired_voters)
     text = f"{len(healthy)} of {total} voters healthy ({required} required)."
-    down = [f"{address} {why}" for address, why in sorted(facts.health.complaints.items())]
+    problems = [f"{address} {why}" for address, why in sorted(analysis.health.complaints.items())]
     if len(services) > 1:
-        up = {node.task for node in healthy}
-        down = [_complaint(service, facts) for service in services if not service.tasks & up]
-    return f"{text} {and_list(down)}." if down else text
+        healthy_tasks = {node.task for node in healthy}
+        problems = [
+            _describe_unhealthy_service(service, analysis)
+            for service in services
+            if not service.tasks & healthy_tasks
+        ]
+    return f"{text} {and_list(problems)}." if problems else text
 
 
-def _complaint(service: ServiceTasks, facts: ClusterAnalysis) -> str:
-    """Say what is seen of a service without a healthy node. It is down only if it has no task: a
-    node that we do not reach may serve behind a fault of our network."""
+def _describe_unhealthy_service(service: ServiceTasks, analysis: ClusterAnalysis) -> str:
+    """Describe a service that has no healthy node. It's only called "down" if it has no task,
+    because a node that the guard can't reach may still be serving clients."""
     if not service.tasks:
         return f"{service.name} is down"
-    node = next((node for node in facts.observation.nodes if node.task == min(service.tasks)), None)
+    node = next(
+        (node for node in analysis.observation.nodes if node.task == min(service.tasks)), None
+    )
     address = f" ({node.address})" if node else ""
     return f"{service.name}{address} is {'unhealthy' if node and node.report else 'unreachable'}"

@@ -1,4 +1,4 @@
-"""What a guard that only observes has seen. Times are epoch seconds."""
+"""What the guard stores in observe-only mode. Times are epoch seconds."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from quorumshift.guard.model.journals import Identity
 
 
 class Condition(StrEnum):
-    """How the cluster is. ``OUTAGE``: no quorum is confirmed, or two declared nodes are out."""
+    """The cluster's health. In an ``OUTAGE``, no quorum is confirmed or two declared nodes are
+    out."""
 
     WELL = "well"
     SICK = "sick"
@@ -19,17 +20,17 @@ class Condition(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One observation in brief. A node is named by its service, so a name may repeat."""
+    """A summary of one observation. Nodes are named after their services, so names may repeat."""
 
     at: float
     nodes: int
-    """How many the services want."""
+    """The services' total desired count."""
     down: tuple[str, ...]
-    """ECS has no ready task for them, or they say themselves that they do not serve."""
+    """The nodes that have no ready ECS task, or that report that they aren't serving."""
     unreachable: tuple[str, ...]
-    """Their tasks are ready, and do not answer as members. They may serve all the same."""
+    """The nodes whose tasks are ready, but don't respond as members. They may still be serving."""
     quorum: bool | None
-    """``None``: it is not known whether there is one."""
+    """Whether the cluster has a quorum, or ``None`` if that's unknown."""
     condition: Condition
 
     @property
@@ -40,55 +41,55 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """What has been seen of one deployment of the team's."""
+    """The statistics collected so far about one unguarded deployment."""
 
     services: tuple[str, ...]
-    """Those that it has updated, in that order."""
+    """The services that were updated, in order."""
     began: float
     first_seen: float
     last: Sample
     worst: Sample
-    """The one with the most nodes out."""
+    """The sample with the most nodes down or unreachable."""
     moved_at: float
     """When a service was last updated, or an old task told to stop."""
     busy_at: float = 0.0
-    """When it was last seen unfinished; 0: never."""
+    """When the deployment was last seen in progress, or 0 if it never was."""
     lost_seconds: float = 0.0
-    """Between observations that both showed no quorum."""
+    """The total time between consecutive observations that both showed no quorum."""
     unsure_seconds: float = 0.0
-    """Between other observations, unless both showed a quorum."""
+    """The total time between observations that disagreed or were unsure about the quorum."""
     unseen_seconds: float = 0.0
-    """Between observations that were too far apart to tell."""
+    """The total time between observations that were too far apart to draw a conclusion."""
     has_timestamps: bool = False
     """ECS's timestamps have shown a node down before the first observation."""
     was_lost: bool = False
     waits: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Service → the nodes that were out when ECS stopped one of its own."""
+    """Service → the nodes that were already out when ECS stopped one of that service's tasks."""
     unbaked: bool = False
     """A second old task was stopped before a bake could have ended."""
     twins: bool = False
     identity: Identity | None = None
-    """Of the cluster at the first observation."""
+    """The cluster's identity at the first observation."""
     failed: tuple[str, ...] = ()
     """The services in which a new task has failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class ObserveOnlyState:
-    """All that an observing guard remembers."""
+    """Everything that the guard remembers between observations in observe-only mode."""
 
     condition: Condition
     reported: Condition
-    """The condition by its last message."""
+    """The condition that the last message reported."""
     deployments: tuple[str, ...] = ()
     """The ids of ECS's primary deployments."""
     outdated: int = 0
     """How many tasks of other deployments still ran."""
     tally: Tally | None = None
     report: str = ""
-    """What it has said about the last deployment."""
+    """The text of the report on the last deployment."""
     since: float = 0.0
     """When ``condition`` began."""
     reported_at: float = 0.0
     times: int = 0
-    """How many messages have said ``reported``."""
+    """How many consecutive messages have reported the same condition."""

@@ -1,11 +1,11 @@
-"""Keeps an execution's data small: Step Functions ends one whose data exceed 256 KiB.
+"""Keeps an execution's data small, because Step Functions fails an execution at 256 KiB.
 
-Four states leave a cache in their result, and no state can change another's. So each cache leaves
-out those large parts of the record that the one before it has. And in a large cluster, a version
-names another service that has the same images.
+Four states store a cache in their results, and no state can change another's result. So each cache
+omits the large fields of the deployment record that are unchanged from the previous cache. In a
+large cluster, a service's version also refers to another service that has the same images.
 
-A command of 0.4.0 rolls back with the last ``cache`` while the table is down. So one that lacks
-parts has another key, unless its deployment has finished.
+The 0.4.0 CLI rolls back using the last ``cache`` key while the DynamoDB table is down. A cache with
+omitted fields is therefore stored under another key, unless its deployment has finished.
 """
 
 from __future__ import annotations
@@ -21,62 +21,69 @@ from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.poll_state import WAIT, PollState
 
 Json = Mapping[str, Any]
-_PLACES = (("deployment",), ("observation",), ("stop",), ("rollback", "poll"))
-"""The results that have a cache, in the order of their states."""
-_LARGE = ("versions", "tried", "targets")
-_VERSIONS = ("versions", "tried", "withdrawn")
+_RESULT_PATHS = (("deployment",), ("observation",), ("stop",), ("rollback", "poll"))
+"""The paths of the results that contain a cache, in the order in which their states run."""
+_LARGE_RECORD_KEYS = ("versions", "tried", "targets")
+_VERSION_KEYS = ("versions", "tried", "withdrawn")
 _WHOLE, _CHANGES = "cache", "cacheChanges"
-_AS_BEFORE = "asBefore"
+_OMITTED_KEYS = "asBefore"
 _IMAGES_OF = "imagesOf"
-_FEW_SERVICES = 9
+_MAX_SERVICES_WITHOUT_SHARING = 9
 
 
 def last_cache(data: Json) -> Cache | None:
     """Return the newest cache in an execution's data."""
-    cache = _unpack_until(data, "")
+    cache = _unpack_cache_before(data, "")
     return from_json(Cache, cache) if cache else None
 
 
-def pack(cache: Cache, data: Json, result: str) -> dict[str, Any]:
-    """Return the key and the value with which the state of this ``result`` stores a cache."""
+def pack(cache: Cache, data: Json, result_key: str) -> dict[str, Any]:
+    """Compact a cache into a one-entry mapping, for the state result at ``data[result_key]``."""
     packed: dict[str, Any] = to_json(cache)
     record = packed["record"]
-    before = get_mapping(_unpack_until(data, result), "record")
-    packed[_AS_BEFORE] = [key for key in _LARGE if record[key] == before.get(key)]
-    for key in packed[_AS_BEFORE]:
+    previous_record = get_mapping(_unpack_cache_before(data, result_key), "record")
+    packed[_OMITTED_KEYS] = [
+        key for key in _LARGE_RECORD_KEYS if record[key] == previous_record.get(key)
+    ]
+    for key in packed[_OMITTED_KEYS]:
         del record[key]
-    for key in _VERSIONS:
-        if len(record.get(key, ())) > _FEW_SERVICES:
+    for key in _VERSION_KEYS:
+        if len(record.get(key, ())) > _MAX_SERVICES_WITHOUT_SHARING:
             record[key] = _share_images(record[key])
-    return {_CHANGES if packed[_AS_BEFORE] and not cache.record.is_finished else _WHOLE: packed}
+    return {_CHANGES if packed[_OMITTED_KEYS] and not cache.record.is_finished else _WHOLE: packed}
 
 
-def pack_poll(poll: PollState, data: Json, result: str) -> dict[str, Any]:
-    """Return a poll as that state stores it. The last one drops what only a next one would need."""
+def pack_poll(poll: PollState, data: Json, result_key: str) -> dict[str, Any]:
+    """Serialize a poll, with its cache compacted, for the state result at ``data[result_key]``. The
+    final poll drops the fields that only another poll would need."""
     cache = poll.cache
     if poll.assessment != WAIT:
         poll = replace(
             poll, memory=replace(poll.memory, targets={}, voters=(), voted={}, inherited=())
         )
         cache = cache and replace(cache, tasks={}, counts={})
-    return {**to_json(replace(poll, cache=None)), **(pack(cache, data, result) if cache else {})}
+    return {
+        **to_json(replace(poll, cache=None)),
+        **(pack(cache, data, result_key) if cache else {}),
+    }
 
 
-def _unpack_until(data: Json, result: str) -> Json:
-    """Return the whole of the last cache before this result; empty: there is none."""
-    whole: Json = {}
-    for place in takewhile(lambda place: place[0] != result, _PLACES):
-        stored = functools.reduce(get_mapping, place, data)
-        if packed := get_mapping(stored, _CHANGES) or get_mapping(stored, _WHOLE):
+def _unpack_cache_before(data: Json, result_key: str) -> Json:
+    """Rebuild the last cache that precedes ``result_key``, filling in its omitted fields from the
+    earlier caches. An empty key selects the last cache of all. Return ``{}`` if there is none."""
+    cache: Json = {}
+    for path in takewhile(lambda path: path[0] != result_key, _RESULT_PATHS):
+        state_result = functools.reduce(get_mapping, path, data)
+        if packed := get_mapping(state_result, _CHANGES) or get_mapping(state_result, _WHOLE):
             record = dict(packed["record"])
-            record |= {key: _restore_images(record[key]) for key in _VERSIONS if key in record}
-            record |= {key: whole["record"][key] for key in packed.get(_AS_BEFORE, ())}
-            whole = {**packed, "record": record}
-    return whole
+            record |= {key: _restore_images(record[key]) for key in _VERSION_KEYS if key in record}
+            record |= {key: cache["record"][key] for key in packed.get(_OMITTED_KEYS, ())}
+            cache = {**packed, "record": record}
+    return cache
 
 
 def _share_images(versions: Json) -> Json:
-    """Replace each list of images that an earlier service has by that service's name."""
+    """Replace each repeated image list with the name of the first service that has it."""
     owners: dict[str, str] = {}
     shared = {}
     for service, version in versions.items():
@@ -89,7 +96,7 @@ def _share_images(versions: Json) -> Json:
 
 
 def _restore_images(versions: Json) -> Json:
-    """Undo :func:`_share_images`."""
+    """Replace each reference to another service with that service's image list."""
     restored = {service: dict(version) for service, version in versions.items()}
     for version in restored.values():
         if owner := version.pop(_IMAGES_OF, ""):

@@ -35,8 +35,8 @@ WAIT = DeploymentAssessment(DeploymentDecision.WAIT)
 
 @dataclass(frozen=True, slots=True)
 class DoneStep:
-    """A step that Raft or ECS accepted. ``node``: its node's name then. ``rescues``: it has
-    released a broken node during an outage."""
+    """A step that Raft or ECS accepted. ``node`` is the node's name at the time, and ``rescues``
+    means that the step released a broken node during an outage."""
 
     at: float
     kind: StepKind
@@ -48,8 +48,8 @@ class DoneStep:
 
 @dataclass(frozen=True, slots=True)
 class Label:
-    """A node for the views. ``task``: the start of its id. ``revision``: ``family:number``.
-    ``new``: it has the version that is being judged."""
+    """How a node is displayed. ``task`` is the start of its task ID, ``revision`` has the form
+    ``family:number``, and ``new`` means that it runs the version under evaluation."""
 
     name: str
     task: str = ""
@@ -58,14 +58,14 @@ class Label:
 
     @property
     def node(self) -> str:
-        """The name without the task that tells two of one service apart."""
+        """The name without the ``/task`` suffix that distinguishes two tasks of one service."""
         return self.name.partition("/")[0]
 
 
 @dataclass(frozen=True, slots=True)
 class Bake:
-    """The first new voter. ``term``: in which it has led. ``setbacks``: how often it had to begin
-    again. ``done``: it has proven its version."""
+    """The bake of the first new voter. ``term`` is the term in which that voter was the leader,
+    ``setbacks`` counts the bake's restarts, and ``done`` means that it has passed."""
 
     task: str
     since: float
@@ -76,8 +76,8 @@ class Bake:
 
 @dataclass(frozen=True, slots=True)
 class UnhealthyPeriod:
-    """For how many ``seconds`` a new voter was seen unhealthy again, the last time ``at``.
-    ``observations``: those in which the trouble was its own, and not another node's election."""
+    """How many ``seconds`` a new voter has been unhealthy since joining, most recently ``at``.
+    ``observations`` counts the polls in which the cause wasn't another node's election."""
 
     seconds: float = 0.0
     observations: int = 0
@@ -86,7 +86,7 @@ class UnhealthyPeriod:
 
 @dataclass(frozen=True, slots=True)
 class Loading:
-    """The new node at ``address`` was still on its way ``at`` this time."""
+    """Records that the new node at ``address`` was still loading its data ``at`` this time."""
 
     address: str
     at: float
@@ -102,9 +102,14 @@ class Steady:
 
 @dataclass(frozen=True, slots=True)
 class Compared:
-    """The last comparison. ``at``: when it ended, or last allowed a step. ``tasks``: those of the
-    voters in it. ``odd``: the Raft ids that it found odd. ``odd_before``: those that earlier ones
-    did; a static member may come back with its old damage."""
+    """The latest comparison of the members' data.
+
+    ``at``: when it ended, or last allowed a step.
+    ``tasks``: the tasks of the voters that were compared.
+    ``odd``: the Raft IDs of the members whose data differed from the majority's.
+    ``odd_before``: the same for earlier comparisons. A static member may return with its old
+    damage.
+    """
 
     result: Comparison
     at: float
@@ -114,23 +119,27 @@ class Compared:
 
     @classmethod
     def after(
-        cls, last: Compared | None, result: Comparison, facts: ClusterAnalysis, at: float
+        cls, previous: Compared | None, result: Comparison, analysis: ClusterAnalysis, at: float
     ) -> Compared:
-        """Return the memory of a comparison of the healthy voters."""
-        healthy = facts.health.healthy
-        odd = frozenset(str(node.raft_id) for node in healthy if result.outvotes(node.address))
+        """Record a new comparison of the healthy voters, remembering which members' data differed
+        in the previous ones."""
+        healthy = analysis.health.healthy
+        divergent_ids = frozenset(
+            str(node.raft_id) for node in healthy if result.outvotes(node.address)
+        )
         return cls(
             result,
             at,
-            compared_tasks(facts),
-            odd,
-            last.odd | last.odd_before if last else frozenset(),
+            compared_tasks(analysis),
+            divergent_ids,
+            previous.odd | previous.odd_before if previous else frozenset(),
         )
 
 
-def compared_tasks(facts: ClusterAnalysis) -> frozenset[str]:
-    """Return the tasks whose copies a comparison would cover now."""
-    return frozenset(node.task or node.address for node in facts.health.healthy)
+def compared_tasks(analysis: ClusterAnalysis) -> frozenset[str]:
+    """Return the healthy voters' tasks, which a data comparison would cover now. A voter without a
+    task is identified by its address."""
+    return frozenset(node.task or node.address for node in analysis.health.healthy)
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,23 +152,24 @@ class PollHistory:
     voters: tuple[str, ...] = ()
     """The tasks of the healthy voters."""
     steady_since: float = 0.0
-    """Since when these are the same, and no election has surprised us."""
+    """When ``voters`` last changed, or an unexpected election last happened."""
     interrupted: Steady | None = None
-    """Both as they were, if a voter has been silent only in the last observation."""
+    """The earlier ``voters`` and ``steady_since``, if a voter has only missed the last poll."""
     left: int = -1
-    """How many tasks are outdated; -1: they were not counted yet."""
+    """How many tasks are outdated, or -1 if they haven't been counted yet."""
     progress_at: float = 0.0
     """When that number last changed, or a bake, an approval or a freeze was last awaited."""
     checked: tuple[str, ...] = ()
     """The new voters' tasks that have been checked."""
     fault: DeploymentAssessment | None = None
-    """Why the version is bad. It stays, so an alarm that clears does not open the gate."""
+    """Why the version is bad. This is kept, so a cleared alarm doesn't unblock the deployment."""
     fault_at: float = 0.0
     notified: tuple[str, ...] = ()
+    """The keys of the one-time messages that this execution has sent."""
     sole_copies: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """Raft id → what only this member had when it last answered."""
+    """Raft ID → the data that only this member had when it last responded."""
     data_places: Mapping[str, tuple[int, ...]] = field(default_factory=dict, kw_only=True)
-    """Service → the ``Report.data_places`` that its new node must have."""
+    """Service → the ``MemberStatus.data_places`` that its new node must have."""
     voted: Mapping[str, float] = field(default_factory=dict)
     """Task → when it was first seen as a healthy voter."""
     bake: Bake | None = None
@@ -170,15 +180,15 @@ class PollHistory:
     unhealthy_periods: Mapping[str, UnhealthyPeriod] = field(
         default_factory=dict, metadata=stored_as("troubles")
     )
-    """By task."""
+    """Keyed by task."""
     missed: tuple[str, ...] = ()
     """The new voters that were not healthy in the last observation."""
     silent_since: Mapping[str, float] | None = None
-    """Task → since when it has not answered. ``None``: nothing was observed yet."""
+    """Task → when it stopped responding. ``None`` before the first observation."""
     old_missed_at: float | None = None
     """When an old voter last missed a reply, if that was lately."""
     down_since: float | None = None
-    """Since when so many nodes are down that the rules release none."""
+    """When an outage began in which the rules allow no node to be released."""
     none_ready_since: float | None = None
     """Since when no declared node has been ready, although only one of them is away."""
     outage_is_unrelated: bool = field(default=False, metadata=stored_as("blameless"))
@@ -189,26 +199,26 @@ class PollHistory:
     """Task → how far its log was applied, while a new node catches up."""
     loading: Loading | None = None
     awaited_since: float | None = None
-    """Since when it waits for its own version; see ``waits``."""
+    """When the deployment began waiting for a node of its new version; see ``waits``."""
     unawaited_since: float | None = None
-    """Since when that wait is interrupted."""
+    """When that wait was interrupted."""
     hung: tuple[str, ...] = ()
     """The suspect tasks that have stopped answering, and have not come back."""
     leader: str = ""
     """The leader's task."""
     term: int = 0
     elections: tuple[float, ...] = ()
-    """When those were seen that neither a step nor a lost leader explains."""
+    """The times of the elections that neither a step nor a lost leader explains."""
     earlier_alarms: tuple[str, ...] | None = None
     """The cluster's own alarms from before the new version had a member."""
     unsupported_since: float | None = None
     short_since: float | None = None
-    """Since when the lock of an outdated task is overdue."""
+    """When the renewal of an outdated task's lock became overdue."""
     copies: Compared | None = None
     outdated_snapshot: float | None = None
-    """When the snapshot was saved that is too old by now; see ``snapshots``."""
+    """The timestamp of the snapshot that has become too old to use; see ``snapshots``."""
     rolled_back_at: float = 0.0
-    """When the rollback last took in further services."""
+    """When the rollback was last extended to more services."""
 
     @property
     def baking_task(self) -> str:
@@ -218,12 +228,14 @@ class PollHistory:
 
 @dataclass(frozen=True, slots=True)
 class NodeByNodeObservation(DeploymentObservation):
-    """A poll of a rolling deployment, whose causes name no colour and no target group."""
+    """A poll of a rolling deployment. Its messages don't mention blue, green or target groups."""
 
     new_tasks: ClassVar[str] = "new"
     about_alarms: ClassVar[str] = ""
 
     def special_ending(self) -> DeploymentAssessment | None:
+        """Return the assessment of a deployment that was superseded or that an operator stopped, or
+        ``None`` if the rules that all engines share should assess it."""
         if self.deployment.replaced_by:
             cause = f"a later deployment superseded this one ({where_it_is(self)})"
             advice = "Run `quorumshift status` to see the newer deployment's progress."
@@ -244,30 +256,30 @@ class PollState(NodeByNodeObservation):
     waits_for: str = ""
     """What must happen before the next step, as a sentence."""
     rule: Rule | None = None
-    """The rule that holds the next node."""
+    """The rule that blocks the next node's replacement."""
     due: tuple[DueNode, ...] = ()
-    """In the order of their turns."""
+    """The nodes to replace, in order."""
     health: str = ""
     """How many voters are healthy, and which are down, as sentences."""
     healthy: tuple[str, ...] | None = None
     """The tasks of the healthy voters."""
     advice: str = ""
-    """What the operator must do before all else, as a clause."""
+    """What the operator must do first, as a clause."""
     if_held: str = ""
-    """The same if a bad version is held now."""
+    """The advice to give if the version turns out to be bad and is held now."""
     outage: bool = False
     """Whether the cluster is down or rejects writes. ``wait`` doesn't queue then."""
     unblock: str = ""
     """How to end the current wait, if the cluster rejects writes meanwhile."""
     labels: Mapping[str, Label] = field(default_factory=dict)
-    """Of each node by its address, and of each failed task by its ARN."""
+    """Each node's label by address, and each failed task's label by ARN."""
     blamed: tuple[str, ...] = ()
-    """The nodes whose new tasks are why the version is bad."""
+    """The nodes whose new tasks showed that the version is bad."""
     cache: Cache | None = None
 
     @classmethod
     def first(cls, deployment: str, now: float, deadline: int, phase: Phase) -> PollState:
-        """Return what the first poll starts from. ``deployment``: its id."""
+        """Create the state before the first poll of the deployment with this ID."""
         running = Deployment(deployment, DeploymentStatus.RUNNING)
         return cls(
             now,
@@ -280,18 +292,19 @@ class PollState(NodeByNodeObservation):
 
     @classmethod
     def without_execution(cls, now: float) -> PollState:
-        """Return what a reconciler starts from."""
+        """Create a blank poll state for a reconciler, which has no deployment or deadline."""
         return cls.first("", now, 0, Phase.ENDED)
 
     def with_more_time(self, seconds: float) -> PollState:
-        """Return it after a time in which we could not act, which counts against no node."""
-        memory = self.memory
-        return replace(self, memory=replace(memory, progress_at=memory.progress_at + seconds))
+        """Return a copy with the progress timeout extended by ``seconds``, so that a period in
+        which the guard couldn't act doesn't count against a node."""
+        history = self.memory
+        return replace(self, memory=replace(history, progress_at=history.progress_at + seconds))
 
 
 @dataclass(frozen=True, slots=True)
 class Repairing:
-    """The state of the repair loop. ``pause``: seconds until its next poll."""
+    """The state of the repair loop. ``pause`` is the number of seconds until its next poll."""
 
     poll: PollState
     polls: int = 0

@@ -1,7 +1,9 @@
-"""The stored record of a rolling deployment, and what it says about ECS's services.
+"""The stored record of a rolling deployment, and how it relates to the ECS services.
 
-A deployment of ours covers the deployments of all services, and belongs to one execution. The
-services decide what is under way, and the record only who may act on it. ``change`` updates it.
+A record belongs to one execution, and covers one ECS deployment per service: its *targets*. ECS is
+the authority on what's in progress, and the record only on who may act. A service is *heading for*
+the version of its primary deployment. A *change* is what the team wants to deploy, and can span
+several records. ``decisions.change`` updates the record.
 """
 
 from __future__ import annotations
@@ -29,13 +31,13 @@ from quorumshift.guard.model.services import (
 from quorumshift.guard.model.versions import Version, Versions, differ
 
 BACK = "-rollback"
-"""What the id of a rollback adds to that of its deployment."""
+"""Appended to a deployment's ID to form the ID of its rollback."""
 LAG_SECONDS = 60.0
 """How long ECS may show the state from before a change."""
 
 
 class RecordStatus(StrEnum):
-    """How a deployment stands. ``HELD``: its outdated tasks stay locked until somebody acts."""
+    """A deployment's status. While it's ``HELD``, outdated tasks stay locked until someone acts."""
 
     RUNNING = "running"
     SUCCEEDED = "succeeded"
@@ -47,7 +49,7 @@ class RecordStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DeploymentRecord(KeepsUnknownKeys):
-    """One deployment of all services. Mappings are by service."""
+    """One deployment of all services. Mappings are keyed by service name unless noted."""
 
     id: str
     metadata: DeploymentMetadata = field(metadata=stored_as("mark"))
@@ -55,73 +57,73 @@ class DeploymentRecord(KeepsUnknownKeys):
     before: Mapping[str, str]
     """ARN of the revision to roll back to. Releases up to 0.3.0 have no ``versions``."""
     targets: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
-    """ECS's deployments that belong to it."""
+    """The ECS deployments that this record follows."""
     started_externally: bool = field(default=False, metadata=stored_as("foreign"))
-    """Somebody else started it."""
+    """Whether the team's own tool started the deployment, rather than quorumshift."""
     ignores_alarms_and_freeze: bool = field(default=False, metadata=stored_as("ungated"))
-    """No alarm or freeze holds it up: its request says so, or it :attr:`restores`."""
+    """Set by the request, or to mark a record that :attr:`restores` the good version."""
     ignores_freeze: bool = False
     ignored_alarms_and_tasks: tuple[str, ...] = field(default=(), metadata=stored_as("excused"))
-    """The alarms that an unfinished deployment before it had left firing, and its failed tasks."""
+    """The alarms that were already firing, and the tasks that had already failed."""
     failed_deployment_ids: tuple[str, ...] = field(default=(), metadata=stored_as("bad"))
     """Ids of ECS's deployments that must not get another node."""
     status: RecordStatus = RecordStatus.RUNNING
     ended_by: EndedBy = EndedBy.NOTHING
     message: str = ""
     held_at: tuple[str, ...] = ()
-    """Ids of the primary deployments when it was held. The hold ends with another one."""
+    """The primary deployments' IDs when the hold began. A new deployment ends the hold."""
     frozen: bool = False
-    """It is held only until the freeze ends."""
+    """Whether the hold only lasts until the freeze ends."""
     overdue: bool = False
-    """It is held only because its time has run out, or its execution has ended."""
+    """Whether the deployment is only held because it timed out or its execution ended."""
     resumed: bool = False
-    """The operator has ended a hold with it, whatever is wrong now."""
+    """Whether the operator started this execution to end a hold, despite any current problems."""
     unguardable_reason: str = field(default="", metadata=stored_as("unfit"))
-    """Why ECS cannot make it one node at a time."""
+    """Why ECS can't deploy this one node at a time."""
     leftover_deployment_ids: tuple[str, ...] = field(default=(), metadata=stored_as("unproven"))
     """Ids of ECS's deployments that unfinished records before it have left."""
     restarts: str = ""
-    """The one service that it deploys again, if that is all it does."""
+    """The service to redeploy, if the request is only a restart."""
     due: Mapping[str, ReplacementReason] = field(default_factory=dict)
-    """Task → why AWS is going to stop it, if the guard has started it for that."""
+    """Task → why AWS is going to stop it, if the guard started this deployment to replace it."""
     versions: Versions = field(default_factory=dict)
     """The good version, to which a rollback returns."""
     target_versions: Versions = field(default_factory=dict, metadata=stored_as("tried"))
-    """What its targets run, as far as that has shown."""
+    """The versions that the targets run, as far as they're known yet."""
     rollback_deployments: Mapping[str, EcsDeploymentRef] = field(
         default_factory=dict, metadata=stored_as("back")
     )
-    """ECS's deployments that belong to its rollback."""
     irreversible: bool = False
-    """The request or the configuration says so of any change. ``mark`` says it of this one."""
+    """Whether the request or the configuration declares any new version irreversible.
+    ``metadata.irreversible`` says whether this deployment actually is."""
     converted: str = ""
-    """The service whose volume a one-way version has opened first."""
+    """The first service whose data an irreversible upgrade has opened."""
     image_gone: bool = False
-    """It is held because the registry has lost an image of the good version."""
+    """Whether the hold is because the registry no longer has an image of the good version."""
     after: str = ""
-    """The id of the record before it."""
+    """The previous record's ID."""
     paused: str = ""
-    """Who has paused it, and why."""
+    """Who paused the deployment, and why."""
     skips: tuple[Rule, ...] = ()
-    """The rules that the operator lets it pass."""
+    """The rules that the operator has chosen to skip."""
     repeats: int = 0
-    """How often its version was rolled back before, if that keeps it from every node."""
+    """How often this version was rolled back before, if that's enough to block it. Otherwise 0."""
     failed_in: tuple[str, ...] = ()
     """The services in which its version has failed before. It must pass there first."""
     unproven_since: float | None = None
     """When the last change began, if the tasks that have started since are in doubt."""
     edits: tuple[str, ...] = ()
-    """The names of the settings that it changes."""
+    """The names of the settings that the deployment changes."""
     inherited: tuple[str, ...] = ()
-    """Ids of those targets that come from an earlier part of its change; see ``change``."""
+    """The IDs of the targets that came from an earlier execution of the same change."""
     baked: tuple[str, ...] = ()
-    """What the bakes of the finished parts of its change have proven; see ``baking``."""
+    """Identifies what has passed a bake in the change's finished executions; see ``baking``."""
     withdrawn: Versions = field(default_factory=dict)
-    """What was taken back from untouched services, and is deployed again when it goes on."""
+    """The versions that were cancelled in untouched services, to redeploy on resuming."""
     snapshot_is_old: bool = False
-    """It lacks a snapshot only because it has waited since the last one."""
+    """Whether a snapshot is only needed because the previous one went stale during a wait."""
     lacks_snapshot: str = ""
-    """Why the snapshot that it waits for was not saved."""
+    """Why the required snapshot is missing, or an empty string."""
     old_version_was_down: bool = False
     """The cluster was down on the old version, so a rollback to that version must bake."""
     not_restored: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -129,28 +131,29 @@ class DeploymentRecord(KeepsUnknownKeys):
 
     @property
     def is_open(self) -> bool:
-        """Whether an execution should be following it."""
+        """Whether the deployment or its rollback is in progress, and so needs an execution."""
         return self.status in (RecordStatus.RUNNING, RecordStatus.ROLLING_BACK)
 
     @property
     def is_finished(self) -> bool:
-        """Whether it left all services on one side."""
+        """Whether the deployment or its rollback completed. A held or superseded one didn't."""
         return self.status in (RecordStatus.SUCCEEDED, RecordStatus.ROLLED_BACK)
 
     @property
     def paused_by(self) -> str:
-        """Who has paused it, and why, if that holds it now."""
+        """Who paused the deployment and why, or an empty string if no pause is in effect."""
         return self.paused if self.status is RecordStatus.RUNNING else ""
 
     @property
     def restores(self) -> bool:
-        """Whether its own targets undo an earlier execution, which is reported as "Restored".
-        Older releases read this combination of fields. Decisions use :attr:`rolls_back`."""
+        """Whether this record's own targets undo an earlier execution, which users see as
+        "Restored". That's stored as this combination of fields, which older releases understand.
+        Decisions use :attr:`rolls_back`."""
         return self.started_externally and self.ignores_alarms_and_freeze
 
     @property
     def rolls_back(self) -> bool:
-        """Whether it leads back to the good version, whoever started that."""
+        """Whether the record returns to the good version, whoever started the rollback."""
         return self.restores or self.status in (RecordStatus.ROLLING_BACK, RecordStatus.ROLLED_BACK)
 
     @property
@@ -191,68 +194,81 @@ class DeploymentRecord(KeepsUnknownKeys):
 
     @property
     def leftovers(self) -> set[str]:
-        """Ids of the deployments that unfinished executions before it have left behind."""
+        """The IDs of the ECS deployments that earlier unfinished executions or rollbacks left."""
         return {*self.leftover_deployment_ids, *deployment_ids(self.rollback_deployments.values())}
 
     @property
     def may_be_fix(self) -> bool:
-        """Whether it is deploying a version that has not failed before."""
+        """Whether a version is being deployed that hasn't failed before, and so may be a fix."""
         return self.status is RecordStatus.RUNNING and not (self.failed_in or self.rolls_back)
 
     @property
     def suspects(self) -> set[str]:
-        """Ids of the deployments whose tasks go first once they are outdated."""
-        own = {*deployment_ids(self.forward_targets.values())} - self.good_deployments
-        return {*self.leftover_deployment_ids, *own}
+        """The ECS deployments that haven't proved good: the new targets, and any leftovers of
+        earlier executions. Once their tasks are outdated, those are replaced first."""
+        new_target_ids = {*deployment_ids(self.forward_targets.values())} - self.good_deployments
+        return {*self.leftover_deployment_ids, *new_target_ids}
 
     @property
     def own_targets(self) -> dict[str, EcsDeploymentRef]:
-        """Those that it has not inherited."""
+        """The targets that weren't inherited from an earlier execution."""
         return {
             name: target for name, target in self.targets.items() if target.id not in self.inherited
         }
 
     @property
     def since(self) -> float:
-        """From when tasks have started for it."""
-        good = self.good_deployments
-        made = (target.at for target in self.targets.values() if target.id not in good)
-        before = self.unproven_since if self.restores else None  # ECS has not waited for it
-        return min((before or self.began, *made))
+        """The earliest time at which ECS may have started a task for this deployment.
+
+        ECS doesn't wait for the execution, so this can precede ``began``. A record that restores
+        the good version counts from the start of the change that it undoes.
+        """
+        good_ids = self.good_deployments
+        creation_times = (
+            target.at for target in self.targets.values() if target.id not in good_ids
+        )
+        undone_change_began = self.unproven_since if self.restores else None
+        return min((undone_change_began or self.began, *creation_times))
 
     @property
     def only_waits(self) -> bool:
-        """Whether it is held although nothing speaks against its version."""
+        """Whether the deployment is only held by a freeze, a timeout or a lost execution."""
         return self.status is RecordStatus.HELD and (self.frozen or self.overdue)
 
     @property
     def only_restarts(self) -> bool:
-        """Whether its tasks have shown that they run the good version, as before."""
-        same = (self.good(name).is_same(version) for name, version in self.target_versions.items())
-        is_shown = bool(self.restarts) or any(same)
-        return is_shown and not differ(self.target_versions, self.versions)
+        """Whether the deployment is known to just restart the good version. That takes a restart
+        request or a target that matches the good version, and no target may differ from it."""
+        matches = (
+            self.good(name).is_same(version) for name, version in self.target_versions.items()
+        )
+        is_confirmed = bool(self.restarts) or any(matches)
+        return is_confirmed and not differ(self.target_versions, self.versions)
 
     @property
     def restarts_in_outage(self) -> bool:
-        """Whether it only redeploys the version on which the cluster went down."""
+        """Whether the deployment only redeploys the version on which the cluster went down."""
         is_restart = bool(self.target_versions) and not differ(self.target_versions, self.versions)
         return self.old_version_was_down and is_restart
 
     @property
     def has_nothing_to_undo(self) -> bool:
-        """Whether it has failed for a cause that no version holds, such as a secret."""
+        """Whether a plain restart has failed. The cause is then outside the version, such as a
+        changed secret, so a rollback can't fix it."""
         has_failed = self.ended_by in (EndedBy.CHECK, EndedBy.ENGINE)
         return has_failed and self.only_restarts and not self.unguardable_reason
 
     def holds(self, services: Services) -> bool:
-        """Whether it is held, and nobody has deployed a service since."""
+        """Whether the deployment is held, and nobody has deployed a service since. A withdrawn
+        service's return to its good deployment doesn't end the hold."""
         if self.status is not RecordStatus.HELD or len(self.held_at) != len(services):
             return False
-        kept = {*self.held_at, *(self.good(name).deployment for name in self.withdrawn)}
-        return kept >= {*primaries(services)}
+        expected_ids = {*self.held_at, *(self.good(name).deployment for name in self.withdrawn)}
+        return expected_ids >= {*primaries(services)}
 
     def holds_mixed(self, services: Services) -> bool:
-        """Whether it :meth:`holds`, and is unfinished. ECS may call every service finished."""
+        """Whether the deployment is still held, and hasn't reached every node. Even if ECS has
+        finished each service, only some of them may be on the good version."""
         mixed = (
             find_unfinished_deployments(services)
             or len({self.is_back(service) for service in services}) > 1
@@ -260,7 +276,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         return self.holds(services) and bool(mixed or self.withdrawn)
 
     def explain_hold_options(self, *, twins: bool = False) -> str:
-        """Return how its hold ends. ``twins``: nodes run twice."""
+        """Tell the operator how to end the hold. ``twins`` is whether any node has a twin."""
         one_way = bool(self.converted)
         if self.has_nothing_to_undo and not twins:
             return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool"
@@ -274,19 +290,19 @@ class DeploymentRecord(KeepsUnknownKeys):
         return ways_out(self.frozen, twins=twins, one_way=one_way, gone=self.image_gone)
 
     def suggest_hold_command(self, *, twins: bool = False) -> str:
-        """Return the command of :meth:`explain_hold_options` that gives no node to a bad version; empty: the
-        hold ends by itself, or needs a fix."""
+        """Return the command that ends the hold without moving a node to a bad version. Return an
+        empty string if the hold ends automatically, or can only be ended by deploying a fix."""
         if self.overdue and not twins:
             return "quorumshift resume"
-        needs_none = (self.frozen or self.has_nothing_to_undo) and not twins
-        if self.converted or self.image_gone or needs_none:
+        needs_no_command = (self.frozen or self.has_nothing_to_undo) and not twins
+        if self.converted or self.image_gone or needs_no_command:
             return ""
         return "quorumshift resume" if self.restores and not twins else "quorumshift stop"
 
     # Versions
 
     def good(self, service: str) -> Version:
-        """Return the version to which a service goes back."""
+        """Return the version to which a service rolls back. Old records only have its revision."""
         return self.versions.get(service) or Version(self.before.get(service, ""))
 
     def edit_hashes(self, services: Services) -> dict[str, str]:
@@ -299,41 +315,50 @@ class DeploymentRecord(KeepsUnknownKeys):
         }
 
     def is_back(self, service: ServiceState) -> bool:
-        """Whether a service heads for the good version. Before a task has pulled a tag, that is
-        believed only if the tag has no reason to have moved, or the deployment is ours."""
+        """Whether a service is heading for the good version, even if other tasks still run.
+
+        Until a task has pulled the image, its digest is unknown. The version is then assumed to be
+        good only if the deployment is the recorded rollback, or nothing suggests that a tag has
+        moved.
+        """
         good = self.good(service.name)
-        ours = self.rollback_deployments.get(service.name)
-        running = (task.version for task in service.current if task.wanted)
-        if any(map(good.differs, (service.version, *running))):
+        rollback = self.rollback_deployments.get(service.name)
+        running_versions = (task.version for task in service.current if task.wanted)
+        if any(map(good.differs, (service.version, *running_versions))):
             return False
-        if good.is_same(service.version) or (ours and ours.id == service.primary.id):
+        if good.is_same(service.version) or (rollback and rollback.id == service.primary.id):
             return True
         return not self._tag_may_have_moved(good)
 
     def _tag_may_have_moved(self, good: Version) -> bool:
-        """Whether the new version uses a tag of the good one, and has not shown the same digest.
-        A pinned image shows nothing about its tag."""
+        """Whether an image tag of the good version may now point to another image.
+
+        That's so if the new version uses the same tag, and its digest is different or unknown (an
+        empty string). An image that's pinned by digest reveals nothing about its tag.
+        """
         for image in good.images:
-            images = (
+            new_images = (
                 image for version in self.target_versions.values() for image in version.images
             )
-            pulled = {
-                "" if tried_image.pinned else tried_image.digest
-                for tried_image in images
-                if tried_image.name == image.name
+            new_digests = {
+                "" if new_image.pinned else new_image.digest
+                for new_image in new_images
+                if new_image.name == image.name
             }
-            if pulled and pulled - {""} != {image.digest}:
+            if new_digests and new_digests - {""} != {image.digest}:
                 return True
         return False
 
     def was_sent_back(self, service: ServiceState) -> bool:
-        """Whether its rollback has the good images, so that a second call would be the same. If a
-        tag has moved meanwhile, the next one pins it."""
+        """Whether the service's primary deployment is the recorded rollback and has the good
+        images, so that rolling back again would change nothing. If a tag has moved meanwhile, this
+        is false, and the next rollback pins the image by digest."""
         has_images = self.good(service.name).has_images_of(service.version)
         return has_images and self.rollback_deployments.get(service.name) == service.primary
 
     def has_way_back(self, services: Services) -> bool:
-        """Whether a rollback helps. A rollback has nothing better behind it."""
+        """Whether there's a version to roll back to. There's none if this deployment is itself
+        restoring the good version in every service."""
         return not (self.restores and self.is_back_everywhere(services))
 
     def not_back(self, services: Services) -> list[ServiceState]:
@@ -345,7 +370,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         return not self.not_back(services)
 
     def follows_other_version(self, services: Services) -> bool:
-        """Whether an unfinished execution before it has started a task of another version."""
+        """Whether an earlier, unfinished execution started a task that isn't the good version."""
         return any(
             self.good(service.name).differs(task.version)
             for service in services
@@ -353,28 +378,32 @@ class DeploymentRecord(KeepsUnknownKeys):
         )
 
     def is_final(self, services: Services) -> bool:
-        """Whether it is irreversible, and no task of the good version is left."""
+        """Whether the deployment is irreversible, and no task of the good version is left. If no
+        running tasks are known, it's enough that ECS has finished deploying."""
         tasks = [(service.name, task) for service in services for task in service.wanted]
-        old = any(not self.good(name).differs(task.version) for name, task in tasks)
+        has_old_task = any(not self.good(name).differs(task.version) for name, task in tasks)
         return self.metadata.irreversible and not (
-            old if tasks else find_unfinished_deployments(services)
+            has_old_task if tasks else find_unfinished_deployments(services)
         )
 
     def mark_tasks(
         self, service_tasks: Sequence[ServiceTasks], services: Services
     ) -> tuple[ServiceTasks, ...]:
-        """Add to the tasks of each service what this record knows of their versions. Once a
-        version is known as bad, only the good one gets votes, or a fix. A fix does not wait for
-        the services that it has yet to reach: its tool may be waiting for this one."""
-        is_bad_left = {*self.failed_deployment_ids} & {*primaries(services)}
-        only_back = self.status is RecordStatus.ROLLING_BACK or (
-            is_bad_left and not self.may_be_fix
+        """Return each service's tasks, annotated with what this record knows about their versions.
+
+        Once a version has failed, only the good version or a fix may replace voters
+        (``may_retire``). A fix doesn't wait for the services that it hasn't reached, because the
+        team's tool may be waiting for the current service first.
+        """
+        failed_primaries = {*self.failed_deployment_ids} & {*primaries(services)}
+        requires_good_version = self.status is RecordStatus.ROLLING_BACK or (
+            failed_primaries and not self.may_be_fix
         )
         return tuple(
             replace(
                 tasks,
                 may_retire=service.primary.id not in self.failed_deployment_ids
-                and (not only_back or self.is_back(service)),
+                and (not requires_good_version or self.is_back(service)),
                 unproven=tasks.outdated & self.suspect_tasks(service),
                 due=self.due,
                 has_failures=any(map(service.failures, deployment_ids(service.replaced))),
@@ -383,7 +412,8 @@ class DeploymentRecord(KeepsUnknownKeys):
         )
 
     def suspect_tasks(self, service: ServiceState) -> set[str]:
-        """Return the tasks that started for a change which has not ended well."""
+        """Return the ARNs of the tasks that haven't proved good: they belong to a suspect
+        deployment, differ from the good version, or were created since ``unproven_since``."""
         good = self.good(service.name)
         suspects = self.suspects
         since = math.inf if self.unproven_since is None else self.unproven_since
@@ -396,20 +426,20 @@ class DeploymentRecord(KeepsUnknownKeys):
         }
 
     def deployment(self) -> Deployment:
-        """Return it in the form that all engines share."""
+        """Convert the record to the ``Deployment`` type that all engines share."""
         stopped = self.ended_by is EndedBy.REQUEST or self.status is RecordStatus.SUPERSEDED
-        ended = DeploymentStatus.STOPPED if stopped else DeploymentStatus.FAILED
+        unsuccessful_status = DeploymentStatus.STOPPED if stopped else DeploymentStatus.FAILED
         progress = {
             RecordStatus.RUNNING: DeploymentStatus.RUNNING,
             RecordStatus.SUCCEEDED: DeploymentStatus.SUCCEEDED,
         }
-        undone = self.status in (RecordStatus.ROLLING_BACK, RecordStatus.ROLLED_BACK)
+        has_rollback = self.status in (RecordStatus.ROLLING_BACK, RecordStatus.ROLLED_BACK)
         return Deployment(
             id=self.id,
-            progress=progress.get(self.status, ended),
+            progress=progress.get(self.status, unsuccessful_status),
             ended_by=self.ended_by,
             message=self.message,
-            undone_by=self.id + BACK if undone else None,
+            undone_by=self.id + BACK if has_rollback else None,
             revision=self.metadata.revision,
             ignores_alarms=self.ignores_alarms_and_freeze,
             irreversible=self.metadata.irreversible,
@@ -419,5 +449,6 @@ class DeploymentRecord(KeepsUnknownKeys):
 
 
 def id_for(execution: str) -> str:
-    """Return the id of the deployment of an execution (its ARN)."""
+    """Derive a record's ID from its execution's ARN. Only the hash of the execution is taken from
+    the metadata, so the revision is a placeholder."""
     return f"r-{build_metadata(execution, 'none:0').execution}"

@@ -1,7 +1,7 @@
-"""Reads a service's *setup*: what ECS's service revision holds beside the task definition.
+"""Reads a service's *setup*: the settings in an ECS service revision besides the task definition.
 
-UpdateService keeps whatever a call leaves out. So a rollback must name each part that has changed
-(ECS API Reference, "ServiceRevision").
+UpdateService keeps any setting that a call omits, so a rollback must pass each one that has changed
+(ECS API Reference, "ServiceRevision"). A setup is represented as a JSON string.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 from quorumshift.guard.model.versions import fingerprint
 
-_OF_DEPLOYMENT: Mapping[str, Any] = {
+_DEPLOYMENT_SETTINGS: Mapping[str, Any] = {
     "networkConfiguration": None,
     "platformVersion": None,
     "capacityProviderStrategy": [],
@@ -20,16 +20,21 @@ _OF_DEPLOYMENT: Mapping[str, Any] = {
     "volumeConfigurations": [],
     "vpcLatticeConfigurations": [],
 }
-_OF_SERVICE: Mapping[str, Any] = {"loadBalancers": [], "serviceRegistries": []}
-_REMOVED = {**_OF_DEPLOYMENT, **_OF_SERVICE}
-"""A parameter of UpdateService → the value that removes it; ``None``: there is none."""
+_SERVICE_SETTINGS: Mapping[str, Any] = {"loadBalancers": [], "serviceRegistries": []}
+_RESET_VALUES = {**_DEPLOYMENT_SETTINGS, **_SERVICE_SETTINGS}
+"""Each UpdateService parameter → the value that clears it, or ``None`` if it can't be cleared."""
 
 
 def read(service: Mapping[str, Any], primary: Mapping[str, Any]) -> str:
-    """Return the setup of a service's primary deployment, as JSON."""
-    parts = {key: (service if key in _OF_SERVICE else primary).get(key) for key in _REMOVED}
-    given = {key: value for key, value in parts.items() if value and value != _REMOVED[key]}
-    return json.dumps(_ordered(given), separators=(",", ":"))
+    """Return the setup of a service's primary deployment as canonical JSON, without unset
+    values."""
+    settings = {
+        key: (service if key in _SERVICE_SETTINGS else primary).get(key) for key in _RESET_VALUES
+    }
+    in_use = {
+        key: value for key, value in settings.items() if value and value != _RESET_VALUES[key]
+    }
+    return json.dumps(_sort_recursively(in_use), separators=(",", ":"))
 
 
 def hashes(setup: str) -> str:
@@ -40,14 +45,15 @@ def hashes(setup: str) -> str:
     """
     settings = json.loads(setup)
     network = settings.get("networkConfiguration", {}).get("awsvpcConfiguration", {})
-    values = [network.pop("subnets", None), *map(settings.get, _REMOVED)]
+    values = [network.pop("subnets", None), *map(settings.get, _RESET_VALUES)]
     return ",".join(fingerprint(json.dumps(value))[:8] if value else "" for value in values)
 
 
-def parameters(now: str, wanted: str) -> dict[str, Any]:
-    """Return the parameters of UpdateService that turn one setup into the other."""
-    old, new = ({**_REMOVED, **json.loads(setup)} for setup in (now, wanted))
-    return {key: new[key] for key in _REMOVED if new[key] not in (old[key], None)}
+def parameters(current: str, wanted: str) -> dict[str, Any]:
+    """Return the UpdateService parameters that change the ``current`` setup to the ``wanted``
+    one."""
+    old, new = ({**_RESET_VALUES, **json.loads(setup)} for setup in (current, wanted))
+    return {key: new[key] for key in _RESET_VALUES if new[key] not in (old[key], None)}
 
 
 def omissions(names: Collection[str], *, restores_revision: bool) -> list[tuple[str, ...]]:
@@ -56,15 +62,15 @@ def omissions(names: Collection[str], *, restores_revision: bool) -> list[tuple[
     ECS rejects the whole call for a single setting, such as a deleted security group, or a volume
     whose role the guard may not pass. No retry is made that would restore nothing at all.
     """
-    settings = tuple(name for name in _REMOVED if name in names)
+    settings = tuple(name for name in _RESET_VALUES if name in names)
     fallbacks = dict.fromkeys([*((name,) for name in settings), settings])
     if not (settings and restores_revision):
         del fallbacks[settings]
     return list(fallbacks)
 
 
-def _ordered(value: Any) -> Any:
-    """Sort all keys and lists, because ECS keeps no order."""
+def _sort_recursively(value: Any) -> Any:
+    """Sort all keys and lists, because ECS returns them in no fixed order."""
     if isinstance(value, Mapping):
-        return {key: _ordered(value[key]) for key in sorted(value)}
-    return sorted(map(_ordered, value), key=str) if isinstance(value, list) else value
+        return {key: _sort_recursively(value[key]) for key in sorted(value)}
+    return sorted(map(_sort_recursively, value), key=str) if isinstance(value, list) else value

@@ -1,4 +1,8 @@
-"""Describes the ECS services of one cluster: their deployments, and their tasks."""
+"""Describes the ECS services of one cluster, with their deployments and tasks.
+
+A service is *heading for* the version of its primary deployment. Its *setup* is its own settings,
+such as its network configuration, as opposed to those in the task definition.
+"""
 
 from __future__ import annotations
 
@@ -19,16 +23,16 @@ from quorumshift.guard.model import service_settings
 from quorumshift.guard.model.versions import Version, fingerprint
 
 UNFOLLOWED = "ecs-svc-"
-"""How the id of a deployment begins while no execution follows it."""
+"""The prefix of the ID shown for an ECS deployment that no execution is following."""
 SETUP = "setup"
-"""The edit of a service's own settings."""
+"""The name under which a change to a service's setup is listed among the edited settings."""
 _FAILED = ") deployment failed: "
 
 
 @dataclass(frozen=True, slots=True)
 class EcsDeploymentRef(KeepsUnknownKeys):
-    """One of ECS's deployments. ``id``: ``ecs-svc/…``. ``revision``: ARN of its task definition.
-    ``at``: when it was created, in epoch seconds."""
+    """An ECS deployment. ``id`` has the form ``ecs-svc/…``, ``revision`` is the task definition's
+    ARN, and ``at`` is the creation time in epoch seconds."""
 
     id: str
     revision: str
@@ -36,55 +40,54 @@ class EcsDeploymentRef(KeepsUnknownKeys):
 
     @property
     def name(self) -> str:
-        """Its id while no execution follows it."""
+        """The ID that users see for this deployment while no execution is following it."""
         return UNFOLLOWED + arn_suffix(self.id)
 
 
 @dataclass(frozen=True, slots=True)
 class RanTask:
-    """A task that runs, or that ECS still remembers."""
+    """A task that is running, or has stopped but is still listed by ECS."""
 
     arn: str
     version: Version
-    """It names the task's deployment."""
+    """The task's version, which includes the ID of its deployment."""
     address: str = ""
     wanted: bool = False
-    """It was not told to stop."""
+    """Whether the task hasn't been told to stop."""
     started: bool = False
-    """A container of it has run."""
+    """Whether any of the task's containers has run."""
     healthy: bool = False
-    """It runs, and no health check of ECS fails."""
+    """Whether the task is running, and isn't failing an ECS health check."""
     failure: TaskFailure | None = None
-    """Why it has stopped, if nobody wanted that."""
+    """Why the task stopped, if that was unintended."""
     created: float = 0.0
     """In epoch seconds."""
     pulled: float = 0.0
-    """When it began to pull its images. It did not run before; 0: not known."""
+    """When the task began to pull its images, or 0 if unknown. It can't have run before then."""
     exited: float = 0.0
-    """When its essential container stopped; 0: it has not, or that is not known."""
+    """When the essential container stopped, or 0 if it hasn't or the time is unknown."""
 
 
 @dataclass(frozen=True)
 class ServiceState:
-    """One service, as DescribeServices returns it. The other fields are empty until its tasks
-    were read."""
+    """One ECS service. ``described`` is its DescribeServices entry, and the other fields are empty
+    until its tasks have been read."""
 
     described: Mapping[str, Any]
     tasks: tuple[RanTask, ...] = ()
     """Oldest first."""
     planned: Version | None = None
-    """What the primary deployment's revision says of its version."""
+    """The primary deployment's version, as far as its revision alone determines it."""
     revisions: Mapping[str, frozenset[tuple[str, str]]] = field(default_factory=dict)
     """ARN → each setting's name and value, for the revisions that were read."""
 
     @property
     def name(self) -> str:
-        """The service's name."""
         return str(self.described["serviceName"])
 
     @cached_property
     def primary(self) -> EcsDeploymentRef:
-        """The deployment that ECS heads for. Raises ``MissingResource``."""
+        """The service's primary deployment. Raises ``MissingResource`` if there is none."""
         for described in self._deployments:
             if described.get("status") == "PRIMARY":
                 return _target(described)
@@ -95,7 +98,7 @@ class ServiceState:
 
     @cached_property
     def current(self) -> tuple[RanTask, ...]:
-        """The tasks of the primary deployment, also those that have stopped."""
+        """The primary deployment's tasks, including stopped ones."""
         return self.tasks_of(self.primary.id)
 
     @property
@@ -125,7 +128,8 @@ class ServiceState:
 
     @cached_property
     def version(self) -> Version:
-        """What ECS heads for: the version of the primary deployment's newest task."""
+        """The version that the service is heading for. It comes from the primary deployment's
+        newest started task, preferably one that isn't stopping, or else from the revision."""
         primary = self.primary
         version = self.planned or Version(primary.revision)
         if started := self.started:
@@ -139,15 +143,15 @@ class ServiceState:
 
     @cached_property
     def setup(self) -> str:
-        """The service's own settings; see ``setups``."""
+        """The service's own settings as JSON; see ``service_settings``."""
         primary = next(
             described for described in self._deployments if described["id"] == self.primary.id
         )
         return service_settings.read(self.described, primary)
 
     def edits(self, before: Version) -> set[str]:
-        """Return the names of the settings in which it differs from that version. Unlike their
-        values, they are the same for all services of one change."""
+        """Return the names of the settings that have changed since version ``before``. Unlike the
+        values, the names are the same for all services that receive one change."""
         version = self.version
         names = set()
         old = self.revisions.get(before.revision)
@@ -174,11 +178,12 @@ class ServiceState:
         return fingerprint(*sorted(values)) if values else ""
 
     def runs_only(self, version: Version) -> bool:
-        """Whether it is known to run this version, and no other."""
+        """Whether the service is known to run this version, and no other."""
         return version.is_same(self.version) and not self.replaced
 
     def as_read_now(self, stored: Version) -> Version:
-        """Return a stored version with today's fingerprints, as far as ECS still lists it."""
+        """Update a stored version's fingerprints from this service, if it still has the same setup
+        or revision. An older release may have omitted them, or computed them from fewer fields."""
         if stored.setup == self.version.setup:
             stored = replace(stored, setup_hashes=self.version.setup_hashes)
         for version in (self.version, *(task.version for task in self.tasks)):
@@ -188,7 +193,6 @@ class ServiceState:
         return stored
 
     def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
-        """Return the tasks of one deployment that have failed."""
         return tuple(task.failure for task in self.tasks_of(deployment) if task.failure)
 
     def tasks_of(self, *deployments: str) -> tuple[RanTask, ...]:
@@ -197,13 +201,14 @@ class ServiceState:
 
     @property
     def fallback(self) -> Version | None:
-        """What ECS's own rollback would return to, if that still has a task."""
-        done = [
+        """The version that ECS's built-in rollback would restore: that of the last completed
+        deployment. ``None`` if that deployment is the primary one, or has no running task."""
+        completed = [
             described
             for described in self._deployments
             if described.get("rolloutState") == "COMPLETED"
         ]
-        last = max(map(_target, done), key=lambda target: target.at, default=None)
+        last = max(map(_target, completed), key=lambda target: target.at, default=None)
         if last is None or last == self.primary:
             return None
         tasks = self.tasks_of(last.id)
@@ -211,7 +216,7 @@ class ServiceState:
 
     @cached_property
     def replaced(self) -> tuple[EcsDeploymentRef, ...]:
-        """The other deployments that still have tasks, oldest first."""
+        """The non-primary deployments that still have tasks, oldest first."""
         targets = (
             _target(described)
             for described in self._deployments
@@ -222,14 +227,15 @@ class ServiceState:
 
     @property
     def serving(self) -> str:
-        """ARN of the revision that served before the deployments that are under way: the oldest
-        that ECS has not given up. In ECS's own rollback that is the primary one."""
-        sound = (target for target in self.replaced if not self.why_failed(target.id))
-        return min((*sound, self.primary), key=lambda target: target.at).revision
+        """The ARN of the revision that served before the deployments in progress: the oldest one
+        that hasn't failed. During ECS's built-in rollback, that's the primary deployment's."""
+        not_failed = (target for target in self.replaced if not self.why_failed(target.id))
+        return min((*not_failed, self.primary), key=lambda target: target.at).revision
 
     @property
     def runs_twice(self) -> bool:
-        """Whether tasks of two deployments run, and they are more than it wants."""
+        """Whether an outdated deployment still has tasks, and the total exceeds the desired
+        count."""
         counts = [
             described.get("runningCount", 0) + described.get("pendingCount", 0)
             for described in self._deployments
@@ -238,7 +244,7 @@ class ServiceState:
 
     @property
     def counts(self) -> str:
-        """Each deployment, with its running, pending and failed tasks."""
+        """A summary of each deployment's status and task counts, used to detect changes."""
         keys = ("id", "status", "runningCount", "pendingCount", "failedTasks")
         return " ".join(str(described.get(key)) for described in self._deployments for key in keys)
 
@@ -255,7 +261,7 @@ class ServiceState:
         return desired * int(percent) // 100 - desired
 
     def why_failed(self, deployment: str) -> str:
-        """Why ECS's circuit breaker or alarms gave this deployment up; empty: they did not."""
+        """Return why ECS's circuit breaker or alarms failed this deployment, or an empty string."""
         for described in self._deployments:
             if described["id"] == deployment:
                 failed = described.get("rolloutState") == "FAILED"
@@ -264,23 +270,23 @@ class ServiceState:
                     if failed
                     else ""
                 )
-        # It is not listed once it has no tasks, but the service's events still name it.
-        mark = f"(deployment {deployment}{_FAILED}"
-        events = (str(event.get("message")) for event in self.events)
-        return next((text.partition(mark)[2] for text in events if mark in text), "")
+        # ECS stops listing a deployment that has no tasks, but the events still mention it.
+        prefix = f"(deployment {deployment}{_FAILED}"
+        messages = (str(event.get("message")) for event in self.events)
+        return next((text.partition(prefix)[2] for text in messages if prefix in text), "")
 
     def given_up_since(self, at: float) -> str:
-        """Return the event with which ECS has given up a deployment since then; empty: there is
-        none."""
+        """Return the newest "deployment failed" event message since ``at``, or an empty string."""
         events = (event for event in self.events if _FAILED in event["message"])
         return next(
             (event["message"] for event in events if event["createdAt"].timestamp() >= at), ""
         )
 
     def has_known(self, target: EcsDeploymentRef) -> bool:
-        """Whether this description is from after the start of that deployment."""
-        listed = any(described["id"] == target.id for described in self._deployments)
-        return listed or self.primary.at > target.at or bool(self.why_failed(target.id))
+        """Whether this description is recent enough to reflect ``target``: it lists that
+        deployment, a later one, or its failure. DescribeServices is only eventually consistent."""
+        is_listed = any(described["id"] == target.id for described in self._deployments)
+        return is_listed or self.primary.at > target.at or bool(self.why_failed(target.id))
 
     @property
     def _deployments(self) -> Sequence[Mapping[str, Any]]:
@@ -301,7 +307,6 @@ def select(services: Services, names: Collection[str]) -> list[ServiceState]:
 
 
 def deployment_ids(targets: Iterable[EcsDeploymentRef]) -> tuple[str, ...]:
-    """Return the ids of these ECS deployments."""
     return tuple(target.id for target in targets)
 
 
@@ -321,23 +326,23 @@ def versions_of(services: Services) -> dict[str, Version]:
 
 
 def primaries(services: Iterable[ServiceState]) -> tuple[str, ...]:
-    """Return the ids of the deployments that ECS heads for."""
+    """Return the ID of each service's primary deployment."""
     return tuple(service.primary.id for service in services)
 
 
 def runs_twice(services: Services) -> bool:
-    """Whether a static node may have a twin."""
+    """Whether old and new tasks overlap in a way that gives a static member a twin."""
     return not may_run_beside(services) and any(service.runs_twice for service in services)
 
 
 def find_unfinished_deployments(services: Services) -> dict[str, EcsDeploymentRef]:
-    """Service → its primary deployment, if another one still has tasks."""
+    """Return the primary deployment of each service that still has outdated tasks."""
     return {service.name: service.primary for service in services if service.replaced}
 
 
 def serving(services: Services, healthy: Collection[str] | None) -> list[Version]:
-    """Return the version of each task that serves. ``healthy``: the tasks of the healthy nodes;
-    ``None``: only ECS was asked."""
+    """Return the version of each healthy task that isn't stopping. ``healthy`` holds the healthy
+    nodes' task ARNs, or is ``None`` to rely on ECS's health status instead."""
     tasks = (task for service in services for task in service.wanted)
     return [
         task.version for task in tasks if (task.healthy if healthy is None else task.arn in healthy)
@@ -345,61 +350,73 @@ def serving(services: Services, healthy: Collection[str] | None) -> list[Version
 
 
 def serving_revision(services: Services, healthy: Collection[str] | None) -> str:
-    """Return the revision (ARN) that the first service heads for, once a task that is
-    :func:`serving` runs it or its new image. Before that, the one that most of them run."""
-    first = services[0]
+    """Return the ARN of one revision to report as serving, or an empty string if no task serves.
+
+    That's the first service's primary revision, once a healthy task runs it or any service's
+    healthy task runs its new main image. Until then, it's a revision with the most common images.
+    """
+    first_service = services[0]
     versions = serving(services, healthy)
-    wanted = first.version.images[:1]
+    main_images = first_service.version.images[:1]
 
     def has_image(version: Version) -> bool:
+        """Whether the version's main (first) image is the one that the first service is getting."""
         return any(
             not wanted_image.differs(image)
-            for wanted_image, image in zip(wanted, version.images, strict=False)
+            for wanted_image, image in zip(main_images, version.images, strict=False)
         )
 
-    old = (task.version for task in first.wanted if task not in first.current)
-    is_new = bool(first.replaced) and not any(map(has_image, old))
+    old_versions = (
+        task.version for task in first_service.wanted if task not in first_service.current
+    )
+    is_new_image = bool(first_service.replaced) and not any(map(has_image, old_versions))
     if any(
-        version.deployment == first.primary.id or (is_new and has_image(version))
+        version.deployment == first_service.primary.id or (is_new_image and has_image(version))
         for version in versions
     ):
-        return first.primary.revision
+        return first_service.primary.revision
     counts = Counter(version.key_of_images for version in versions)
-    most = max(versions, key=lambda version: counts[version.key_of_images], default=None)
-    return most.revision if most else ""
+    most_common = max(versions, key=lambda version: counts[version.key_of_images], default=None)
+    return most_common.revision if most_common else ""
 
 
 def running_text(services: Services, healthy: Collection[str] | None) -> str:
-    """Say which versions are :func:`serving`. A revision that names a tag gets its digest. If
-    several revisions all have the same digest, it is shown once, after the list."""
+    """Describe which revisions the healthy tasks run. A revision that uses an image tag is shown
+    with its digest. If several revisions all have the same digest, it's shown once, after the list.
+    """
     versions = serving(services, healthy)
     digests = {version.images[0].digest if version.images else "" for version in versions}
-    tagged = {version.revision for version in versions if version.digest_of_tag}
-    shared = f" at {min(digests)[:19]}" if len(digests) == 1 < len(tagged) else ""
+    tagged_revisions = {version.revision for version in versions if version.digest_of_tag}
+    shared_digest = f" at {min(digests)[:19]}" if len(digests) == 1 < len(tagged_revisions) else ""
 
     def name(version: Version) -> str:
         """Return a version's name, with the digest of its tag."""
         revision = arn_suffix(version.revision)
         digest = version.digest_of_tag
-        return f"{revision} at {digest[:19]}" if digest and not shared else revision
+        return f"{revision} at {digest[:19]}" if digest and not shared_digest else revision
 
     counts = sorted(Counter(map(name, versions)).items())
-    listed = [f"{version} ({counted(count, 'task')})" for version, count in counts]
-    return f"Now running: {and_list(listed)}{shared}" if counts else "No healthy tasks are running"
+    descriptions = [f"{version} ({counted(count, 'task')})" for version, count in counts]
+    return (
+        f"Now running: {and_list(descriptions)}{shared_digest}"
+        if counts
+        else "No healthy tasks are running"
+    )
 
 
 def copies_text(services: Services, copies: Collection[str]) -> str:
-    """Say which services have a revision of ours: a pinned one, or one of ``copies`` (ARNs)."""
-    ours = [
+    """Explain which services use a revision that the guard registered, or return an empty string.
+    That covers revisions pinned by digest, and those whose ARNs are in ``copies``."""
+    affected = [
         service
         for service in services
         if service.version.is_pinned or service.primary.revision in copies
     ]
-    if not ours:
+    if not affected:
         return ""
-    pinned = any(service.version.is_pinned for service in ours)
+    pinned = any(service.version.is_pinned for service in affected)
     why = "pins each image by digest" if pinned else "replaces a deregistered revision"
-    names = and_list([service.name for service in ours])
+    names = and_list([service.name for service in affected])
     return (
         f"The guard registered a copy of your task definition for {names}. The copy {why}, so "
         "your deployment tool may report drift"
@@ -420,7 +437,7 @@ class ServiceTasks:
     surges: bool
     """Whether ``maximumPercent`` and the host ports let ECS start a task before it stops one."""
     may_retire: bool = True
-    """Whether its current tasks may take votes. Not if their version is known as bad."""
+    """Whether the current tasks may replace voters. They may not if their version is bad."""
     unproven: frozenset[str] = frozenset()
     """The outdated tasks whose version was never good, or has failed since."""
     due: Mapping[str, ReplacementReason] = field(default_factory=dict)
@@ -442,14 +459,22 @@ class ServiceTasks:
 
 
 def may_run_beside(services: Sized) -> bool:
-    """Whether a new node may run beside an old one although we change no members. That is so if one
-    service has all declared nodes. Its desired count says nothing: somebody may have lowered it."""
+    """Whether a new task can safely run beside an old one without managed membership.
+
+    That's the case for a declared server whose nodes all share one service. The desired count can't
+    be used to detect this layout, because someone may have lowered it.
+    """
     return len(services) == 1
 
 
-def as_nodes(services: Sequence[ServiceTasks], up: Collection[str | None]) -> list[ServiceTasks]:
-    """Return an item for each wanted node. In a service of several it is named by its task, and a
-    task that is one too many is left out. ``up``: the tasks that serve."""
+def as_nodes(
+    services: Sequence[ServiceTasks], serving_tasks: Collection[str | None]
+) -> list[ServiceTasks]:
+    """Split the services into one ``ServiceTasks`` per desired node.
+
+    In a service with several nodes, each entry is named after its task, and a missing task gets an
+    empty entry. Surplus tasks are dropped, keeping serving tasks first and then outdated ones.
+    """
     nodes = []
     for service in services:
         if service.desired <= 1:
@@ -458,18 +483,23 @@ def as_nodes(services: Sequence[ServiceTasks], up: Collection[str | None]) -> li
         ids = short_ids({*service.tasks})
         single = replace(service, desired=1)
         tasks = sorted(
-            service.tasks, key=lambda task: (task not in up, task not in service.outdated, task)
+            service.tasks,
+            key=lambda task: (task not in serving_tasks, task not in service.outdated, task),
         )
         for task in tasks[: service.desired]:
-            own = frozenset({task})
-            nodes.append(replace(single, name=ids[task], tasks=own, outdated=single.outdated & own))
+            node_tasks = frozenset({task})
+            nodes.append(
+                replace(
+                    single, name=ids[task], tasks=node_tasks, outdated=single.outdated & node_tasks
+                )
+            )
         absent = replace(single, tasks=frozenset(), outdated=frozenset())
         nodes += [absent] * (service.desired - len(tasks))
     return nodes
 
 
 def why_twins(services: Sequence[ServiceTasks]) -> str:
-    """Say which static nodes run twice, and what that risks; empty: none does."""
+    """Explain which static nodes have a twin and what that risks, or return an empty string."""
     names = [service.name for service in services if service.has_twins]
     if not names or may_run_beside(services):
         return ""

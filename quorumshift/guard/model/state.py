@@ -1,4 +1,9 @@
-"""What the guard has stored about its cluster: the good versions, and the newest deployment."""
+"""The guard's stored state: the cluster's good versions, and its newest deployment.
+
+A *setup* is a service's own settings, outside its task definition. A *pinned* revision is a copy
+that the guard registered with image digests instead of tags, so that a rollback gets the old
+images. The *watch* monitors the voters for ``WATCH_SECONDS`` after a deployment.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +26,14 @@ from quorumshift.guard.model.services import (
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.guard.model.versions import Version, Versions, differ
 
-_TWICE_SECONDS = LAG_SECONDS / 2
-"""Within this time a command and an execution may both send a service back."""
+_DUPLICATE_ROLLBACK_SECONDS = LAG_SECONDS / 2
+"""The period within which the CLI and an execution may both roll back the same service."""
 WATCH_SECONDS = 1800
 
 
 @dataclass(frozen=True, slots=True)
 class Watch(KeepsUnknownKeys):
-    """What is known of the voters since a deployment's end. Tasks are named by their ARNs."""
+    """The voters' health since a deployment ended. Tasks are identified by ARN."""
 
     deployment: str
     until: float
@@ -36,18 +41,18 @@ class Watch(KeepsUnknownKeys):
     voters: tuple[str, ...] = ()
     """The tasks that were seen healthy. One that is still starting has not failed."""
     unwell: tuple[str, ...] = ()
-    """Those of them that were not healthy in the observation at ``unwell_at``."""
+    """The ``voters`` that were unhealthy in the observation at ``unwell_at``."""
     unwell_at: float = 0.0
     failure: str = ""
     """What has happened to the first voter that failed."""
     since: float = 0.0
     """Only the tasks that were created since then are watched."""
     no_way_back: bool = False
-    """A rollback would not help: the version has not changed, or the one before has failed."""
+    """Whether the version didn't change, or the previous version had failed too."""
 
     @property
     def began(self) -> float:
-        """When its deployment ended."""
+        """When the watch began, which is when its deployment ended."""
         return self.until - WATCH_SECONDS
 
     def is_on(self, now: float) -> bool:
@@ -57,7 +62,7 @@ class Watch(KeepsUnknownKeys):
 
 @dataclass(frozen=True, slots=True)
 class Rejected(KeepsUnknownKeys):
-    """The last version that was rolled back as bad. ``last``: the id of its last deployment."""
+    """The last version that failed. ``last`` is the ID of the latest record that deployed it."""
 
     versions: Versions
     last: str
@@ -77,38 +82,38 @@ class Earlier(KeepsUnknownKeys):
 
 @dataclass(frozen=True, slots=True)
 class Migration(KeepsUnknownKeys):
-    """Until ``until``, a function of an earlier release may still write to the log."""
+    """The period, ending at ``until``, in which an older release may still write to the log."""
 
     until: float
     imported: str = ""
-    """A fingerprint of the last record that was taken from there."""
+    """A fingerprint of the last record that was imported from the log."""
 
 
 @dataclass(frozen=True, slots=True)
 class GuardState(KeepsUnknownKeys):
-    """One item of the table. Mappings are by service."""
+    """The guard's main DynamoDB item. Mappings are keyed by service name unless noted."""
 
     record: DeploymentRecord | None = None
     """The newest deployment. While it is open and its execution runs, no other one begins."""
     good: Versions = field(default_factory=dict)
-    """What last worked for the whole cluster."""
+    """The version that last worked for the whole cluster."""
     earlier: tuple[Earlier, ...] = ()
-    """Newest first."""
+    """The previous good versions, newest first."""
     pins: Mapping[str, EcsDeploymentRef] = field(default_factory=dict)
-    """Our deployments of a pinned revision, while their service has a pinned one."""
+    """The guard's deployment of a pinned revision, for each service that is still pinned."""
     watch: Watch | None = None
     unlock: Unlock | None = None
-    """The operator's last one, which may have ended."""
+    """The operator's latest unlock, which may have ended."""
     rejected: Rejected | None = None
     setups: Mapping[str, str] = field(default_factory=dict)
     """The fingerprint of each stored version's setup → that setup. No execution carries them."""
     migration: Migration | None = None
     serial: int = 0
-    """How often it was written."""
+    """How many times the item has been written."""
 
     @classmethod
     def of(cls, record: DeploymentRecord) -> GuardState:
-        """Return what a record alone says, for whoever cannot read the table."""
+        """Build a state from a record alone, for use when the table can't be read."""
         return cls(record, record.versions)
 
     @property
@@ -122,21 +127,23 @@ class GuardState(KeepsUnknownKeys):
         return bool(self.record and self.record.is_open)
 
     def unlocked(self, now: float) -> Unlock | None:
-        """Return the unlock that is on."""
         return self.unlock if self.unlock and self.unlock.is_on(now) else None
 
     def was_unlocked_since(self, at: float) -> bool:
-        """Whether the operator has unlocked nodes since then, even if that has ended."""
+        """Whether the operator has unlocked nodes since ``at``, even if that unlock has ended."""
         return self.unlock is not None and self.unlock.since >= at
 
     def with_unlock_tags(self, services: Services, now: float) -> GuardState:
-        """Return the state with the unlock that the services' tags say."""
+        """Return a copy whose ``unlock`` is updated from the ECS service tags that record it."""
         return replace(self, unlock=unlocking.current(self.unlock, services, now))
 
     def changed(self, services: Services) -> dict[str, EcsDeploymentRef]:
-        """Service → its primary deployment, if that needs an execution: it has tasks to replace,
-        or a version that is not known to be the good one, or asks for its tag. ECS may end the
-        rollback of a hold at once; an execution must still see that the cluster is whole."""
+        """Return the primary deployments that need an execution, by service.
+
+        A service needs one if it has tasks to replace, isn't known to have the good version, must
+        be unpinned, or had a held deployment withdrawn. ECS may finish rolling back a held
+        deployment immediately, but an execution must still check that the cluster is healthy.
+        """
 
         def has_changed(service: ServiceState) -> bool:
             good = self.good.get(service.name)
@@ -144,125 +151,147 @@ class GuardState(KeepsUnknownKeys):
             return bool(service.replaced) or unproven or self.asks_for_tag(service)
 
         targets = primary_by_service(filter(has_changed, services))
-        last = self.record
-        if not targets and last and last.status is RecordStatus.SUPERSEDED and last.held_at:
-            return primary_by_service(select(services, last.targets))
-        if last and last.withdrawn and last.holds(services):
-            targets |= primary_by_service(select(services, last.withdrawn))
-        # A node that is gone or failing has no lock, so ECS deploys it before we look.
-        known = {
-            *(last.held_at if last else ()),
+        record = self.record
+        if not targets and record and record.status is RecordStatus.SUPERSEDED and record.held_at:
+            return primary_by_service(select(services, record.targets))
+        if record and record.withdrawn and record.holds(services):
+            targets |= primary_by_service(select(services, record.withdrawn))
+        # A node that is gone or failing has no lock, so ECS may already have replaced it.
+        known_ids = {
+            *(record.held_at if record else ()),
             *(version.deployment for version in self.good.values()),
         }
-        for service in (service for service in services if service.primary.id not in known):
-            is_gone = service.tasks and not any(task.started for task in service.wanted)
-            if (last and self.has_failed_late) or (is_gone and service.desired):
+        for service in (service for service in services if service.primary.id not in known_ids):
+            has_no_running_task = service.tasks and not any(task.started for task in service.wanted)
+            if (record and self.has_failed_late) or (has_no_running_task and service.desired):
                 targets[service.name] = service.primary
         return targets
 
     def asks_for_tag(self, service: ServiceState) -> bool:
-        """Whether somebody has deployed our pinned revision again, or a copy of it. They expect
-        what its tag names now, as after ``--force-new-deployment`` without a guard."""
+        """Whether someone has redeployed the guard's pinned revision, or a copy of it.
+
+        They expect the image that the original tag points to now, as ``--force-new-deployment``
+        would give them without a guard. A duplicate of the guard's own rollback doesn't count.
+        """
         pin = self.pins.get(service.name)
         primary = service.primary
         version = service.version
         if not (pin and version.is_pinned and primary.at > pin.at):
             return False
         rolls_back = self.record and self.record.status is RecordStatus.ROLLING_BACK
-        if rolls_back and primary.at - pin.at < _TWICE_SECONDS:
+        if rolls_back and primary.at - pin.at < _DUPLICATE_ROLLBACK_SECONDS:
             return False
-        good = {image.digest for image in self.good.get(service.name, version).images}
-        pinned = {image.digest for image in version.images if image.pinned}
-        return primary.revision == pin.revision or pinned <= good
+        good_digests = {image.digest for image in self.good.get(service.name, version).images}
+        pinned_digests = {image.digest for image in version.images if image.pinned}
+        return primary.revision == pin.revision or pinned_digests <= good_digests
 
     def parameters_for(self, service: ServiceState, setup: str) -> dict[str, Any]:
-        """Return what UpdateService needs to give a service the setup with this fingerprint."""
+        """Return the UpdateService parameters that restore the setup with this fingerprint. There
+        are none if that setup isn't stored."""
         return service_settings.parameters(service.setup, self.setups.get(setup, service.setup))
 
     def ways_back(self, services: Services) -> Iterator[Versions]:
-        """Yield the good versions that ECS does not head for, newest first."""
+        """Yield the good versions that the cluster could roll back to, newest first. Each covers
+        every service, and either differs from what ECS is deploying or undoes a held deployment."""
         running = versions_of(services)
         for versions in (self.good, *(entry.versions for entry in self.earlier)):
-            held = versions is self.good and self.record and self.record.holds_mixed(services)
-            if versions.keys() >= running.keys() and (held or differ(running, versions)):
+            undoes_hold = (
+                versions is self.good and self.record and self.record.holds_mixed(services)
+            )
+            if versions.keys() >= running.keys() and (undoes_hold or differ(running, versions)):
                 yield versions
 
     def with_good_versions(self, services: Services) -> GuardState:
-        """Return the state with what only the services can tell: the good version of a new or
-        migrated guard, their setups, and which of their deployments are pinned by us."""
+        """Return a copy with the good versions, setups and pins filled in from the services.
+
+        A new or migrated guard has no complete good version stored. An unfinished record also gets
+        the good versions that it lacks, so that it can roll back every service.
+        """
         good = {
             **self.good,
             **{service.name: self._good_version_of(service, services) for service in services},
         }
-        good = _as_read_now(good, services)
+        good = _refresh_fingerprints(good, services)
         state = replace(self, good=good)
         record = self.record
         if record and not record.is_finished and not good.keys() <= record.versions.keys():
             before = {name: version.revision for name, version in good.items()} | {**record.before}
             record = replace(record, before=before, versions={**good, **record.versions})
-        if record and (versions := _as_read_now(record.versions, services)) != record.versions:
+        if (
+            record
+            and (versions := _refresh_fingerprints(record.versions, services)) != record.versions
+        ):
             record = replace(record, versions=versions)
         pins = {service.name: pin for service in services if (pin := state._pin_of(service))}
         return replace(state, record=record, pins=pins, setups=state._setups_to_keep(services))
 
     def _setups_to_keep(self, services: Services) -> dict[str, str]:
         """Return the setups of the stored versions and of the services, by fingerprint."""
-        stored = [self.good, *(entry.versions for entry in self.earlier)]
-        stored += [self.record.versions, self.record.withdrawn] if self.record else []
-        needed = {version.setup for versions in stored for version in versions.values()}
-        kept = {key: setup for key, setup in self.setups.items() if key in needed}
-        return kept | {service.version.setup: service.setup for service in services}
+        stored_versions = [self.good, *(entry.versions for entry in self.earlier)]
+        stored_versions += [self.record.versions, self.record.withdrawn] if self.record else []
+        needed = {version.setup for versions in stored_versions for version in versions.values()}
+        stored_setups = {key: setup for key, setup in self.setups.items() if key in needed}
+        return stored_setups | {service.version.setup: service.setup for service in services}
 
     def _good_version_of(self, service: ServiceState, services: Services) -> Version:
-        """Return a service's good version, inferred from its tasks if none is fully stored. A new
-        guard takes what serves, and an earlier release has stored only a revision."""
-        known = self.good.get(service.name)
+        """Return a service's good version, inferring it if it isn't fully stored.
+
+        An older release stored only the revision, and a new guard uses the revision that's serving.
+        The digests come from that revision's oldest task, preferably a running one, that no
+        unfinished deployment started. ECS only shows the primary deployment's setup.
+        """
+        stored = self.good.get(service.name)
         record = self.record
-        if known and known.deployment:
-            return known
+        if stored and stored.deployment:
+            return stored
         under_way = record and (
             record.is_open or record.holds(services) or find_unfinished_deployments(services)
         )
         unfinished = record if record and under_way and not record.is_finished else None
-        known = known or (unfinished.versions.get(service.name) if unfinished else None)
-        revision = known.revision if known else service.serving
+        stored = stored or (unfinished.versions.get(service.name) if unfinished else None)
+        revision = stored.revision if stored else service.serving
         suspects = unfinished.suspects if unfinished else ()
         tasks = [
             task for task in service.tasks if task.started and task.version.revision == revision
         ]
-        sound = [task for task in tasks if task.version.deployment not in suspects]
-        if sound:
-            version = ([task for task in sound if task.wanted] or sound)[0].version
+        trusted_tasks = [task for task in tasks if task.version.deployment not in suspects]
+        if trusted_tasks:
+            version = ([task for task in trusted_tasks if task.wanted] or trusted_tasks)[0].version
             if version.deployment == service.primary.id:
                 return replace(version, setup=service.version.setup)
-            return replace(version, setup=known.setup if known else "")
+            return replace(version, setup=stored.setup if stored else "")
         if revision == service.primary.revision and service.primary.id not in suspects:
             return service.version
-        return known or Version(revision)
+        return stored or Version(revision)
 
     def _pin_of(self, service: ServiceState) -> EcsDeploymentRef | None:
-        """Return our deployment of a pinned revision, while the service has a pinned one."""
+        """Return the guard's deployment that pinned this service, or ``None`` if it isn't pinned.
+        That's the primary deployment if it's the guard's own or the good one, or else the stored
+        pin."""
         primary = service.primary
         record = self.record
-        ours = {self.good[service.name].deployment}
+        own_ids = {self.good[service.name].deployment}
         pin = self.pins.get(service.name)
         if record:
-            # ``back`` takes in any deployment that follows ours so soon, also somebody's fix.
-            soon = pin and primary.at - pin.at < _TWICE_SECONDS
-            made = (
-                {} if soon else record.rollback_deployments,
+            # Any deployment this soon after ours is recorded as a rollback, even someone's fix.
+            closely_follows_pin = pin and primary.at - pin.at < _DUPLICATE_ROLLBACK_SECONDS
+            own_deployments = (
+                {} if closely_follows_pin else record.rollback_deployments,
                 {} if record.started_externally else record.targets,
             )
-            ours |= {targets[service.name].id for targets in made if service.name in targets}
+            own_ids |= {
+                targets[service.name].id for targets in own_deployments if service.name in targets
+            }
         if not service.version.is_pinned:
             return None
-        return primary if primary.id in ours else pin
+        return primary if primary.id in own_ids else pin
 
 
-def _as_read_now(versions: Versions, services: Services) -> dict[str, Version]:
-    """Return stored versions with today's fingerprints of their revisions."""
-    listed = select(services, versions)
+def _refresh_fingerprints(versions: Versions, services: Services) -> dict[str, Version]:
+    """Return the stored versions with their settings' fingerprints updated from the services, so
+    that they can be compared with versions that were just read."""
+    matching = select(services, versions)
     return {
         **versions,
-        **{service.name: service.as_read_now(versions[service.name]) for service in listed},
+        **{service.name: service.as_read_now(versions[service.name]) for service in matching},
     }

@@ -1,8 +1,8 @@
-"""The operator's last word: for a while some nodes get no lock, and nothing is rolled back.
+"""Models an *unlock*: the operator suspends some nodes' locks, and all rollbacks, for a while.
 
-It is a tag of each ECS service, because that needs none of our functions, no table and no node.
-The guard copies it into its state: Terraform removes the tags that it does not know, and would do
-that just when it deploys the fix.
+An unlock is stored in tags on each ECS service, so that it works without the Lambda functions, the
+DynamoDB table or the nodes. The guard copies it into its state, because Terraform removes tags that
+it doesn't manage, and would do so just as it deploys the fix.
 
 The tags are ``quorumshift:unlocked`` (which tasks, and until when) and ``quorumshift:unlocked-by``
 (who, and why). They have no effect once the unlock expires. If an operator sets one manually, the
@@ -23,22 +23,22 @@ from quorumshift.guard.model.services import Services, ServiceState, ServiceTask
 
 TAG, WHO_TAG = "quorumshift:unlocked", "quorumshift:unlocked-by"
 ENDED = "until:0 tasks:all"
-"""The value of ``TAG`` that ends it early."""
+"""The value of ``TAG`` that ends an unlock early."""
 ID_LENGTH = 8
-"""So many characters of its id name a task. A tag's value has room for 25 of them."""
-_LONGEST_VALUE = 256
-_KEPT_SECONDS = 24 * 3600
-"""For so long after its end it stays stored, so that the end is announced."""
+"""The length of a task ID prefix. A tag's value has room for 25 such prefixes."""
+_MAX_TAG_VALUE_LENGTH = 256
+_RETENTION_SECONDS = 24 * 3600
+"""How long an unlock stays stored after it ends, so that its end is announced."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unlock(KeepsUnknownKeys):
     """Nodes that the operator has released.
 
-    ``since``, ``until``: from when to when, in epoch seconds.
-    ``tasks``: service → the first characters of the ids of its tasks; empty: each task that it has.
-    ``by``: who did it.
-    ``reason``: why.
+    ``since``, ``until``: when the unlock begins and ends, in epoch seconds.
+    ``tasks``: service → the ID prefixes of its unlocked tasks. An empty list means all of them.
+    ``by``: who unlocked the nodes.
+    ``reason``: the reason that they gave.
     """
 
     since: float
@@ -48,15 +48,14 @@ class Unlock(KeepsUnknownKeys):
     reason: str = ""
 
     def is_on(self, now: float) -> bool:
-        """Whether it still counts."""
         return now < self.until
 
     def covers(self, service: str, task: str) -> bool:
-        """Whether this task (ARN) of that service must get no lock."""
+        """Whether the unlock applies to this task (an ARN). No prefixes means every task."""
         return service in self.tasks and arn_suffix(task).startswith(self.tasks[service] or "")
 
     def mark_tasks(self, service_tasks: Sequence[ServiceTasks]) -> tuple[ServiceTasks, ...]:
-        """Add to the tasks of each service which of them it covers."""
+        """Return each service's tasks with ``unlocked`` set to those that this unlock covers."""
         return tuple(
             replace(
                 service,
@@ -68,7 +67,8 @@ class Unlock(KeepsUnknownKeys):
         )
 
     def after(self, earlier: Unlock) -> Unlock:
-        """Return it with the nodes of one that is still on."""
+        """Return a copy that also covers the nodes of an earlier, still active unlock. If either
+        covers a whole service (an empty tuple), so does the result."""
         tasks = {**earlier.tasks, **self.tasks}
         for name in earlier.tasks.keys() & self.tasks.keys():
             old = earlier.tasks[name]
@@ -77,14 +77,15 @@ class Unlock(KeepsUnknownKeys):
         return replace(self, tasks=tasks)
 
     def tags(self, service: str) -> dict[str, str]:
-        """Return the tags that say it of one service. ECS takes only some characters."""
-        which = "+".join(self.tasks[service]) or "all"
-        who = re.sub(r"[^\w +=.:/@-]", " ", self._who)[:_LONGEST_VALUE].strip()
-        return {TAG: f"until:{self.until:.0f} tasks:{which}", WHO_TAG: who}
+        """Build the tags that record the unlock on a service, replacing characters that ECS
+        rejects."""
+        task_ids = "+".join(self.tasks[service]) or "all"
+        who = re.sub(r"[^\w +=.:/@-]", " ", self._who)[:_MAX_TAG_VALUE_LENGTH].strip()
+        return {TAG: f"until:{self.until:.0f} tasks:{task_ids}", WHO_TAG: who}
 
     @property
     def nodes(self) -> str:
-        """Their names, in words."""
+        """The unlocked nodes as text: their task IDs, or the name of a fully unlocked service."""
         return and_list([node for name, ids in self.tasks.items() for node in ids or (name,)])
 
     @property
@@ -100,20 +101,25 @@ class Unlock(KeepsUnknownKeys):
 
 
 def current(stored: Unlock | None, services: Services, now: float) -> Unlock | None:
-    """Return what holds by the services' tags, or else by what is ``stored``. It may have ended."""
+    """Combine the services' tags and the stored unlock into the latest unlock, which may have
+    ended.
+
+    Active tags take precedence. Without any, the stored unlock applies until it expires or a tag
+    with ``until:0`` ends it.
+    """
     by_service = {
         service.name: from_tags
         for service in services
-        if (from_tags := _unlock_from_tags(service, now))
+        if (from_tags := _parse_unlock_tags(service, now))
     }
     if active := [unlock for unlock in by_service.values() if unlock.is_on(now)]:
         latest = max(active, key=lambda unlock: unlock.until)
         if stored and stored.until == latest.until:  # a tool may have removed some of the tags
             latest = stored
-        kept = {name: ids for name, ids in latest.tasks.items() if name not in by_service}
+        untagged = {name: ids for name, ids in latest.tasks.items() if name not in by_service}
         tagged = {name: ids for unlock in active for name, ids in unlock.tasks.items()}
-        return replace(latest, tasks=dict(sorted({**kept, **tagged}.items())))
-    if stored is None or now - stored.until >= _KEPT_SECONDS:
+        return replace(latest, tasks=dict(sorted({**untagged, **tagged}.items())))
+    if stored is None or now - stored.until >= _RETENTION_SECONDS:
         return None
     is_ended = any(by_service[name].until == 0 for name in by_service.keys() & stored.tasks.keys())
     return replace(stored, until=min(stored.until, now)) if is_ended else stored
@@ -124,8 +130,9 @@ def tags_of(service: ServiceState) -> dict[str, str]:
     return {tag["key"]: tag.get("value", "") for tag in service.described.get("tags") or ()}
 
 
-def _unlock_from_tags(service: ServiceState, now: float) -> Unlock | None:
-    """Read the unlock that a service's tags hold."""
+def _parse_unlock_tags(service: ServiceState, now: float) -> Unlock | None:
+    """Parse a service's unlock tags, or return ``None`` if they're missing or malformed. The tags
+    have no start time, so ``now`` is used."""
     tags = tags_of(service)
     if not (
         fields := read_fields(tags.get(TAG), until=r"\d{1,10}", tasks=r"[\w.:-]+(\+[\w.:-]+)*")

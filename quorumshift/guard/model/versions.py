@@ -1,9 +1,9 @@
-"""Says what a version is: a revision, the digest of each container, and the service's setup.
+"""Defines a version: a revision, each container's image digest, and the service's own settings.
 
-A revision alone is none. ECS resolves its tags anew for each deployment, so the same revision may
-run another image, and a copy of it may run the same (ECS Developer Guide, "Container image
-resolution"). A tag's digest is unknown until a task has pulled it. So two versions may be neither
-:meth:`Version.is_same` nor :meth:`Version.differs`.
+A revision alone isn't enough. ECS resolves image tags for each deployment, so one revision may run
+different images, and two revisions may run the same ones (ECS Developer Guide, "Container image
+resolution"). A tag's digest is unknown until a task has pulled it, so :meth:`Version.is_same` and
+:meth:`Version.differs` can both be false.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from typing import NamedTuple
 
 from quorumshift.domain.serialization import KeepsUnknownKeys
 
-_NUMBERED = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
+_IMAGE_WITH_RELEASE = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
 MAJOR, MINOR, PATCH = 1, 2, 3
-"""How many numbers of a release are compared."""
+"""How many leading components of a release number to compare."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,16 +26,16 @@ class Image(KeepsUnknownKeys):
 
     container: str
     name: str
-    """As the team's revision names it, also if a copy of ours has pinned it."""
+    """The image reference in the team's revision, even if the guard has since pinned it."""
     digest: str = ""
-    """Empty: no task has pulled it yet."""
+    """Empty until a task has pulled the image."""
     pinned: bool = False
-    """The revision is a copy of ours, which names the digest in place of the team's tag."""
+    """Whether the revision is the guard's copy, which has the digest instead of the team's tag."""
 
     def differs(self, other: Image) -> bool:
-        """Whether it is known to be another image."""
-        known = self.digest and other.digest
-        return self.digest != other.digest if known else self.name != other.name
+        """Whether the images differ: by digest if both digests are known, and otherwise by name."""
+        has_both_digests = self.digest and other.digest
+        return self.digest != other.digest if has_both_digests else self.name != other.name
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,45 +43,47 @@ class Version(KeepsUnknownKeys):
     """What one service runs."""
 
     revision: str
-    """Its ARN."""
+    """The task definition's ARN."""
     images: tuple[Image, ...] = ()
-    """That of the deployed container first."""
+    """Each container's image, with the main container's first."""
     settings: str = ""
-    """A fingerprint of the revision without its images. Empty: it was not read."""
+    """A fingerprint of the revision without its images, or empty if the revision wasn't read."""
     deployment: str = ""
-    """The id of ECS's deployment that runs it."""
+    """The ID of the ECS deployment that runs this version."""
     keeps_data: bool = False
-    """It writes to a volume that outlives the task."""
+    """Whether the task writes to a volume that outlives it."""
     setup: str = ""
-    """A fingerprint of the service's own settings; see ``setups``. Empty: they are not known."""
+    """A fingerprint of the service's own settings (``service_settings``), or empty if unknown."""
     setup_hashes: str = ""
-    """One hash per setting; see ``setups.hashes``. Releases up to 0.5.0 didn't store these."""
+    """Comma-separated hashes, one per service setting. Releases up to 0.5.0 didn't store these."""
 
     @property
     def is_complete(self) -> bool:
-        """Whether every digest is known."""
+        """Whether the revision has been read, and every digest is known."""
         return bool(self.settings) and all(image.digest for image in self.images)
 
     @property
     def is_pinned(self) -> bool:
-        """Whether a tag of the team's was replaced by a digest."""
+        """Whether the guard has replaced any image tag with a digest."""
         return any(image.pinned for image in self.images)
 
     @property
     def digest_of_tag(self) -> str:
-        """The deployed container's digest, if the revision names a tag."""
+        """The main container's digest if the revision refers to it by tag, or an empty string."""
         main = self.images[0] if self.images else None
         return main.digest if main and not (main.pinned or "@" in main.name) else ""
 
     @property
     def by_names(self) -> Version:
-        """The version that its revision would run with the team's tags, wherever they point."""
+        """A copy in which pinned images compare by their original tags, wherever those now
+        point."""
         images = (replace(image, digest="") if image.pinned else image for image in self.images)
         return replace(self, images=tuple(images))
 
     def differs(self, other: Version) -> bool:
-        """Whether it is known to be another version. A revision never changes, although a newer
-        botocore may describe it with more fields."""
+        """Whether the two versions are known to differ. One revision's fingerprints aren't
+        compared: a revision never changes, but a newer botocore may describe it with more fields.
+        """
         if self.setup_differs(other):
             return True
         if not (self.settings and other.settings):
@@ -90,7 +92,7 @@ class Version(KeepsUnknownKeys):
         return is_edited or not self.has_images_of(other)
 
     def setup_differs(self, other: Version) -> bool:
-        """Whether the service's own settings are known to be others."""
+        """Whether the service settings are known to differ. Within one deployment, they can't."""
         comparable = self.setup and other.setup and self.deployment != other.deployment
         return bool(comparable) and self.setup != other.setup
 
@@ -105,20 +107,21 @@ class Version(KeepsUnknownKeys):
         return [",".join("unchanged" if old == new else new for old, new in pairs)]
 
     def has_images_of(self, other: Version) -> bool:
-        """Whether none of its images is known to be another."""
+        """Whether no image is known to differ from its counterpart in ``other``."""
         return not any(
-            ours.differs(theirs) for ours, theirs in zip(self.images, other.images, strict=False)
+            image.differs(other_image)
+            for image, other_image in zip(self.images, other.images, strict=False)
         )
 
     def is_same(self, other: Version) -> bool:
-        """Whether it is known to be the same version."""
-        one_deployment = bool(self.deployment) and self.deployment == other.deployment
-        known = one_deployment or (self.is_complete and other.is_complete)
-        return known and not self.differs(other)
+        """Whether the two versions are known to be the same."""
+        is_same_deployment = bool(self.deployment) and self.deployment == other.deployment
+        is_comparable = is_same_deployment or (self.is_complete and other.is_complete)
+        return is_comparable and not self.differs(other)
 
     @property
     def key_of_images(self) -> str:
-        """Is equal for services that run the same images, whatever their settings are."""
+        """A hash that's equal for versions with the same images, whatever their settings are."""
         return fingerprint(*sorted(image.digest or image.name for image in self.images))
 
 
@@ -127,41 +130,42 @@ Versions = Mapping[str, Version]
 
 
 def differ(versions: Versions, others: Versions) -> bool:
-    """Whether a service that both have is known to run another version."""
+    """Whether any service that's in both mappings is known to have different versions in them."""
     return any(
         version.differs(others[name]) for name, version in versions.items() if name in others
     )
 
 
 def fingerprint(*texts: str) -> str:
-    """Return sixteen hex digits that depend on all texts."""
+    """Hash the texts to sixteen hex digits."""
     import hashlib  # only here: it loads OpenSSL, which is slow
 
     return hashlib.sha256("\n".join(texts).encode()).hexdigest()[:16]
 
 
 class IrreversibleUpgrades(NamedTuple):
-    """The upgrades of a server that its makers do not let anybody undo."""
+    """Describes the upgrades of a server after which downgrading isn't supported."""
 
     images: tuple[str, ...]
-    """The last parts of the names of the images whose tags are the server's releases."""
+    """The names, without a registry or path, of images that are tagged with the server's
+    release."""
     numbers: int
-    """``MAJOR`` to ``PATCH``: an upgrade counts if it raises one of so many numbers."""
+    """``MAJOR``, ``MINOR`` or ``PATCH``: the smallest kind of upgrade that is irreversible."""
     at_first_start: bool
-    """A node converts its volume when it starts. Otherwise the way back is open until the last old
-    node has left."""
+    """Whether a node converts its volume on startup. If not, a rollback is possible until the last
+    old node has left."""
     external_data: bool = False
     """The data is in an external database, so even a node without a volume converts it."""
 
     def covers(self, old: Version, new: Version) -> bool:
-        """Whether ``new`` is such an upgrade of ``old``."""
+        """Whether upgrading from ``old`` to ``new`` is known to be irreversible."""
         before = self._release(old)
         after = self._release(new)
         return bool(before and after) and after[: self.numbers] > before[: self.numbers]
 
     def _release(self, version: Version) -> tuple[int, ...]:
-        """Return the numbers of the server's release, from an image's tag; empty: unknown."""
+        """Parse (major, minor, patch) from the server's image tag, or return an empty tuple."""
         for image in version.images:
-            if (match := _NUMBERED.match(image.name)) and match[1] in self.images:
+            if (match := _IMAGE_WITH_RELEASE.match(image.name)) and match[1] in self.images:
                 return tuple(int(number or 0) for number in match.groups()[1:])
         return ()

@@ -6,20 +6,20 @@
         ↓
      RUNNING ─── Completed ───────────────────────────────────────────────→ SUCCEEDED
         │
-        ├─ Condemned, Stopped, a rollback in ECS ─→ ROLLING_BACK ─ Completed ─→ ROLLED_BACK
+        ├─ FailureDetected, Stopped, ECS rollback → ROLLING_BACK ─ Completed ─→ ROLLED_BACK
         │                                            │      ↑
-        │                                          Stuck  Stopped, Expiring, Condemned
+        │                                          Stuck  Stopped, Expiring, FailureDetected
         │                                            ↓      │
-        ├─ Stuck, or Condemned but can't roll back ─→  HELD
+        ├─ Stuck, or failed but can't roll back ────→  HELD
         │
         └─ another version is deployed (also while ROLLING_BACK) ─────────→ SUPERSEDED
 
-``Completed`` means that no service has an old task left. ``Condemned`` means that the deployment
-has failed, ``Stopped`` that the operator has cancelled it, and ``Stuck`` that it can't continue.
+``Completed`` means that no service has an old task left. ``Stopped`` means that the operator has
+cancelled the deployment, and ``Stuck`` that it can't continue.
 ``Expiring`` (ECS refuses to renew the locks) and ``Orphaned`` (the execution died) can also end a
 ``RUNNING`` record. Only ``SUCCEEDED`` and ``ROLLED_BACK`` count as *finished*.
 
-:func:`transitions.advance` is the entry point. It takes the stored state, one event and what ECS
+:func:`transitions.apply_event` is the entry point. It takes the stored state, one event and what ECS
 shows, and returns the next state. ``decisions.decision`` chooses which node to replace.
 
 Terms
@@ -43,25 +43,25 @@ held
 bake, watch
     The first new node must stay healthy for the bake time before a second one is replaced. After
     an execution finishes, the guard watches the new nodes for another 30 minutes.
-foreign
+external
     Started by the team's own tool, and not by ``quorumshift deploy``.
 
 Examples
 --------
-These assume ``roll_back_others = true``. Without it, a foreign deployment that fails is held.
+These assume ``roll_back_others = true``. Without it, an external deployment that fails is held.
 
 **A serial apply.** The tool updates node-1 and waits until ECS reports it stable. If it updates
 node-2 while the execution is still running, that execution adds it to its targets. Otherwise the
 execution succeeds, because the tool might be waiting for it, and node-2 starts another. If that
 happens during the watch and edits the same settings, it continues the change: it keeps any pause,
-and its rollback covers node-1 too. Each entry of ``Record.baked`` identifies the images and values
+and its rollback covers node-1 too. Each entry of ``record.baked`` identifies the images and values
 that it proved, so node-2 only bakes again if it gets different ones.
 
 **A revert during a hold.** The tool deploys the good version, which starts one new execution. If
 all of its targets are the good version, the record is marked as a rollback from the start. If a
 leftover still has the bad version, it's a normal deployment until the tool has reverted every
 service. A record that is marked as a rollback stays ``RUNNING``, ignores approvals, alarms and
-freezes, and ends as ``SUCCEEDED``, which users see as "Restored". ``Record.rolls_back`` is true for
+freezes, and ends as ``SUCCEEDED``, which users see as "Restored". ``record.rolls_back`` is true for
 both this and ``ROLLING_BACK``.
 
 **Two quick merges.** The second merge replaces a target of the running execution, which ends as

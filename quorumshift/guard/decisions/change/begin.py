@@ -1,4 +1,8 @@
-"""Creates the record for a new execution, or refuses its request."""
+"""Creates the record for a new execution, or refuses its request.
+
+A record's *targets* are the ECS deployments that it follows. A ``follow`` request tracks what the
+team's own tool has deployed. The *watch* monitors the nodes after a deployment has finished.
+"""
 
 from __future__ import annotations
 
@@ -25,41 +29,51 @@ from quorumshift.guard.model.services import (
 from quorumshift.guard.model.state import GuardState
 
 
-def on_requested(state: GuardState, event: Requested, situation: TransitionContext) -> Outcome:
-    """Create the execution's record. A retried request finds its own record and changes nothing."""
-    services = situation.services
+def on_requested(state: GuardState, event: Requested, context: TransitionContext) -> Outcome:
+    """Create the execution's record, continuing the previous record's change if there is one.
+
+    For an external deployment, also work out whether it's a rollback, or a repeat of a version that
+    has failed. A retried request finds its own record and changes nothing.
+    """
+    services = context.services
     if state.record and state.record.id == id_for(event.execution):
         return Outcome(state)
-    if refusal := _why_refused(state.record, event, situation):
+    if refusal := _why_refused(state.record, event, context):
         return Outcome(state, refusal=refusal)
 
-    last = record_to_continue(state, event, situation)
-    stored = state
-    unfinished = last
-    if last and last.is_finished:
-        state = history.reopen(state, last)
+    previous = record_to_continue(state, event, context)
+    stored_state = state
+    unfinished = previous
+    if previous and previous.is_finished:
+        state = history.reopen(state, previous)
         unfinished = None
-    record = _new_record(state, event, situation)
+    record = _build_record(state, event, context)
     if record.started_externally:
-        record = replace(record, targets=_targets_to_follow(stored, unfinished, services))
-    if last:
-        record = continue_change(last, record, stored, services, automatic=event.automatic)
-    ignored = _alarms_to_ignore(state, unfinished, event, services)
-    record = replace(record, ignored_alarms_and_tasks=(*ignored, *record.ignored_alarms_and_tasks))
+        record = replace(
+            record, targets=_find_targets_to_follow(stored_state, unfinished, services)
+        )
+    if previous:
+        record = continue_change(
+            previous, record, stored_state, services, automatic=event.automatic
+        )
+    ignored_alarms = _list_alarms_to_ignore(state, unfinished, event, services)
+    record = replace(
+        record, ignored_alarms_and_tasks=(*ignored_alarms, *record.ignored_alarms_and_tasks)
+    )
     if not record.started_externally:
-        return Outcome(replace(state, record=with_tried_versions(record, situation), pins={}))
+        return Outcome(replace(state, record=with_tried_versions(record, context), pins={}))
 
     if not record.withdrawn:
-        record = _with_direction(state, record, unfinished, event, services)
+        record = _mark_if_rollback_or_superseded(state, record, unfinished, event, services)
     if not event.automatic:  # the operator wants this version, however often it has failed
         state = replace(state, rejected=None)
-    record = with_tried_versions(record, situation)
+    record = with_tried_versions(record, context)
     record = rejections.mark_repeat(state, record, unfinished, services)
     return Outcome(replace(state, record=record))
 
 
 def _why_refused(
-    last: DeploymentRecord | None, event: Requested, situation: TransitionContext
+    previous: DeploymentRecord | None, event: Requested, context: TransitionContext
 ) -> str:
     """Return why the request is refused, or an empty string.
 
@@ -67,38 +81,39 @@ def _why_refused(
     other services' deployments without checking any alarms.
     """
     request = event.request
-    deploying = find_unfinished_deployments(situation.services)
-    held = last if last and last.holds(situation.services) else None
+    deploying = find_unfinished_deployments(context.services)
+    held = previous if previous and previous.holds(context.services) else None
     takes_over = request.follow or (not request.restart and (held or request.when_busy == REPLACE))
     advice = "Wait for it to finish or stop it, then deploy again"
-    if last and last.is_open:
-        return f"deployment {last.id} is in progress. {advice}"
+    if previous and previous.is_open:
+        return f"deployment {previous.id} is in progress. {advice}"
     if deploying and not takes_over:
         return f"ECS is already deploying {and_list(sorted(deploying))}. {advice}"
     if held and held.converted and (request.as_served or request.task_definition == PREVIOUS):
-        return f"{why_no_way_back(held, situation)}. Next: {held.explain_hold_options()}"
+        return f"{why_no_way_back(held, context)}. Next: {held.explain_hold_options()}"
     return ""
 
 
-def _new_record(
-    state: GuardState, event: Requested, situation: TransitionContext
+def _build_record(
+    state: GuardState, event: Requested, context: TransitionContext
 ) -> DeploymentRecord:
-    """Return the record for a request that continues nothing."""
+    """Build a record from the request alone, without carrying over an earlier execution's
+    progress."""
     request = event.request
-    first = situation.services[0]
-    good = {service.name: state.good[service.name] for service in situation.services}
-    goes_back = request.goes_back or request.as_served
+    first_service = context.services[0]
+    good = {service.name: state.good[service.name] for service in context.services}
+    is_rollback = request.goes_back or request.as_served
     return DeploymentRecord(
         id=id_for(event.execution),
         metadata=build_metadata(
             event.execution,
-            first.primary.revision if request.follow or request.restart else event.revision,
-            good[first.name].revision,
+            first_service.primary.revision if request.follow or request.restart else event.revision,
+            good[first_service.name].revision,
             irreversible=event.irreversible,
             approve=request.approval,
-            previous_digest=good[first.name].digest_of_tag,
+            previous_digest=good[first_service.name].digest_of_tag,
         ),
-        began=situation.now,
+        began=context.now,
         before={name: version.revision for name, version in good.items()},
         started_externally=bool(request.follow),
         ignores_alarms_and_freeze=request.ignore_alarms,
@@ -106,34 +121,34 @@ def _new_record(
         skips=(Rule.BAKING,) if request.skip_bake else (),
         lacks_snapshot=event.lacks_snapshot,
         unguardable_reason=event.unfit,
-        unproven_since=_unproven_since(state, situation),
+        unproven_since=_find_unproven_since(state, context),
         restarts=request.restart or "",
         due=event.due,
         versions=good,
-        irreversible=request.irreversible and not goes_back,
+        irreversible=request.irreversible and not is_rollback,
         after=state.record.id if state.record else "",
     )
 
 
-def _unproven_since(state: GuardState, situation: TransitionContext) -> float | None:
+def _find_unproven_since(state: GuardState, context: TransitionContext) -> float | None:
     """Return when the last change began, if the tasks that it started are still in doubt.
 
     That's the case if one has failed, or if a rollback started them less than a bake ago. They are
     replaced first, so that two doubtful nodes never run at once.
     """
-    last = state.record
+    previous = state.record
     watch = state.watch
     if watch is None:
         return None
     if watch.failure:
         return watch.since
-    is_recent = situation.now - watch.began < situation.bake_seconds
-    if last and last.rolls_back and watch.deployment == last.id and is_recent:
-        return last.since
+    is_recent = context.now - watch.began < context.bake_seconds
+    if previous and previous.rolls_back and watch.deployment == previous.id and is_recent:
+        return previous.since
     return None
 
 
-def _targets_to_follow(
+def _find_targets_to_follow(
     state: GuardState, unfinished: DeploymentRecord | None, services: Services
 ) -> dict[str, EcsDeploymentRef]:
     """Return the ECS deployments that need an execution.
@@ -149,10 +164,10 @@ def _targets_to_follow(
     return targets
 
 
-def _with_direction(
+def _mark_if_rollback_or_superseded(
     state: GuardState,
     record: DeploymentRecord,
-    last: DeploymentRecord | None,
+    previous: DeploymentRecord | None,
     event: Requested,
     services: Services,
 ) -> DeploymentRecord:
@@ -160,48 +175,59 @@ def _with_direction(
     replaced the deployment that triggered this execution, or even finished rolling it back."""
     if any(map(state.asks_for_tag, services)):
         return record  # the guard is about to redeploy the team's tag, which may be a fix
-    is_gone = all(service.primary.revision != event.revision for service in services)
-    if _is_rollback(record, last, services, is_gone=is_gone):
-        return as_rollback(replace(record, unproven_since=last.since) if last else record)
-    return superseded(record, "a later deployment") if is_gone else record
+    is_revision_gone = all(service.primary.revision != event.revision for service in services)
+    if _is_rollback(record, previous, services, is_gone=is_revision_gone):
+        return as_rollback(replace(record, unproven_since=previous.since) if previous else record)
+    return superseded(record, "a later deployment") if is_revision_gone else record
 
 
 def _is_rollback(
-    record: DeploymentRecord, last: DeploymentRecord | None, services: Services, *, is_gone: bool
+    record: DeploymentRecord,
+    previous: DeploymentRecord | None,
+    services: Services,
+    *,
+    is_gone: bool,
 ) -> bool:
     """Whether the targets undo an unfinished deployment. Deploying the good version is otherwise
-    just a restart, which needs the usual approvals."""
+    just a restart, which needs the usual approvals.
+
+    ``is_revision_gone`` means that no service is deploying the revision that triggered this
+    execution any more.
+    """
     targeted = select(services, record.targets)
     is_after_failure = False
-    if last and targeted:
+    if previous and targeted:
         if (
             record.targets.items() <= record.rollback_deployments.items()
             and record.is_back_everywhere(targeted)
         ):
             return True  # the previous execution recorded these deployments as its rollback
-        if last.only_waits and record.targets.items() <= last.targets.items():
+        if previous.only_waits and record.targets.items() <= previous.targets.items():
             return False  # it resumes after a freeze or a deadline
-        known = {
-            *deployment_ids(last.targets.values()),
-            *deployment_ids(last.rollback_deployments.values()),
+        previous_ids = {
+            *deployment_ids(previous.targets.values()),
+            *deployment_ids(previous.rollback_deployments.values()),
         }
-        if last.has_nothing_to_undo and not known | last.good_deployments >= {*primaries(targeted)}:
+        if previous.has_nothing_to_undo and not previous_ids | previous.good_deployments >= {
+            *primaries(targeted)
+        }:
             return False  # after a failed restart, another restart is the fix
-        is_after_failure = bool(last.failed_deployment_ids)
-    undone = {
+        is_after_failure = bool(previous.failed_deployment_ids)
+    undone_versions = {
         service.name: task.version
         for service in targeted
         for task in service.tasks_of(*deployment_ids(service.replaced))
         if record.good(service.name).differs(task.version)
         or service.why_failed(task.version.deployment)
     }
-    record = replace(
-        record, target_versions={**record.target_versions, **undone}
-    )  # these show whether a tag has moved
-    return (is_after_failure or bool(undone) or is_gone) and record.is_back_everywhere(targeted)
+    # The record needs the replaced versions to tell whether an image tag has moved.
+    record = replace(record, target_versions={**record.target_versions, **undone_versions})
+    return (is_after_failure or bool(undone_versions) or is_gone) and record.is_back_everywhere(
+        targeted
+    )
 
 
-def _alarms_to_ignore(
+def _list_alarms_to_ignore(
     state: GuardState, unfinished: DeploymentRecord | None, event: Requested, services: Services
 ) -> tuple[str, ...]:
     """Return the firing alarms that this deployment can't have caused, or is asked to ignore."""
@@ -216,19 +242,19 @@ def _alarms_to_ignore(
         return ()
     # Like ECS, ignore the alarms that fired before the deployment began. That can be minutes
     # before this execution did.
-    started = (
+    start_times = (
         target.at
         for service in services
         for target in service.active_deployments
         if target.id != state.good[service.name].deployment
     )
-    first = min(started, default=0.0)
-    return tuple(name for name, since in event.firing_since.items() if since < first)
+    earliest_start = min(start_times, default=0.0)
+    return tuple(name for name, since in event.firing_since.items() if since < earliest_start)
 
 
-def _may_have_caused_alarms(last: DeploymentRecord) -> bool:
+def _may_have_caused_alarms(previous: DeploymentRecord) -> bool:
     """Whether an unfinished deployment has failed, or began under an alarm itself. If it was merely
     superseded, a firing alarm may be its successor's fault."""
-    return not last.frozen and bool(
-        last.ended_by or last.failed_deployment_ids or last.ignored_alarms_and_tasks
+    return not previous.frozen and bool(
+        previous.ended_by or previous.failed_deployment_ids or previous.ignored_alarms_and_tasks
     )

@@ -17,7 +17,8 @@ from quorumshift.guard.model.versions import Version, Versions, differ
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What some services receive. ``before`` and ``after`` are keyed by service name."""
+    """The versions that some services move from (``before``) and to (``after``), by service
+    name."""
 
     before: Versions
     after: Versions
@@ -38,7 +39,8 @@ class Change:
 
     @classmethod
     def in_ecs(cls, state: GuardState, services: Iterable[ServiceState]) -> Change:
-        """Return what ECS is deploying to these services, relative to the good version."""
+        """Return what ECS is deploying to these services, relative to the good version. Digests
+        that the guard pinned are ignored if it's about to redeploy the team's image tags."""
         after: dict[str, Version] = {}
         settings: set[str] = set()
         values: set[str] = set()
@@ -52,9 +54,14 @@ class Change:
 
     def extends(self, earlier: Change) -> bool:
         """Whether this brings the earlier change to more services, so they roll back together.
-        The values may differ, because some settings are specific to a node."""
-        is_alike = self.settings == earlier.settings or bool(self.settings & earlier.settings)
-        return is_alike and all(
+
+        It must make the same image update, and share an edited setting unless neither edits any.
+        The values may differ, because some settings are specific to a node.
+        """
+        has_similar_edits = self.settings == earlier.settings or bool(
+            self.settings & earlier.settings
+        )
+        return has_similar_edits and all(
             version.by_names.has_images_of(expected)
             for name, version in self.after.items()
             for expected in earlier.results_for(self.before[name])
@@ -65,13 +72,14 @@ class Change:
         return self.values <= earlier.values
 
     def repeats(self, rejected: Rejected) -> bool:
-        """Whether this deploys a rejected version again, to the same service or to another."""
+        """Whether this deploys a rejected version again. For a service that didn't receive the
+        rejected version, it's enough to get the same images and edited values."""
         if self.after.keys() & rejected.versions.keys():
             return not differ(self.after, rejected.versions)
         return self.has_failed_values(rejected) and any(
-            version.has_images_of(bad)
+            version.has_images_of(rejected_version)
             for version in self.after.values()
-            for bad in rejected.versions.values()
+            for rejected_version in rejected.versions.values()
         )
 
     def has_failed_values(self, rejected: Rejected) -> bool:
@@ -81,7 +89,8 @@ class Change:
         return not self.values.isdisjoint(rejected.edit_hashes)
 
     def results_for(self, old: Version) -> Collection[Version]:
-        """Return what this change gave to the services that had the same images as ``old``."""
+        """Return the new versions of the services that previously had the same images as
+        ``old``."""
         return [new for name, new in self.after.items() if self.before[name].has_images_of(old)]
 
     def is_running_in(self, version: Version) -> bool:
@@ -98,7 +107,8 @@ class Change:
 
 
 def left_out(record: DeploymentRecord, services: Services) -> list[str]:
-    """Return the services that a tool's finished deployment hasn't reached."""
+    """Return the services that a finished external deployment didn't update, and that don't already
+    run its change."""
     if not record.started_externally or record.rolls_back:
         return []
     change = Change.of_record(record, services)
@@ -110,7 +120,8 @@ def left_out(record: DeploymentRecord, services: Services) -> list[str]:
 
 
 def left_behind(state: GuardState) -> dict[str, Version]:
-    """Return the services that missed the last image update, each with what it should now run."""
+    """Return the services that missed the last image update, each with a version that has the new
+    images. The update is the difference between the good version and the one before it."""
     before = state.earlier[0].versions if state.earlier else {}
     good = {name: version for name, version in state.good.items() if name in before}
     updated = {name: new for name, new in good.items() if not new.has_images_of(before[name])}

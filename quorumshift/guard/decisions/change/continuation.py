@@ -3,7 +3,8 @@
 That happens in two situations. Either the previous execution *succeeded* and the tool has moved on
 to its next service, or it was left *unfinished* because it was held or superseded.
 
-When a serial tool moves on, the next service is treated as follows:
+A *serial* tool updates one service at a time. When it moves on, the next service is treated as
+follows (30 minutes is the length of the *watch* that follows each deployment):
 
 - With the same images and edit, within 30 minutes, it skips the bake unless a node has failed
   since, and is rolled back with the earlier services.
@@ -35,53 +36,66 @@ _NEXT_RESTART_SECONDS = 90.0
 
 
 def record_to_continue(
-    state: GuardState, event: Requested, situation: TransitionContext
+    state: GuardState, event: Requested, context: TransitionContext
 ) -> DeploymentRecord | None:
-    """Return the previous record if the requested execution continues its change."""
-    last = state.record
-    services = situation.services
+    """Return the previous record if the requested execution continues its change.
+
+    An unfinished record is continued as long as ECS has a deployment to follow. A finished one is
+    only continued when the same change moves on to other services.
+    """
+    previous = state.record
+    services = context.services
     changed = state.changed(services)
-    if last is None or not last.is_finished:
-        return last if changed else None
-    if last.started_externally and event.request.follow:
-        return earlier_part(state, services, changed, situation.now)
-    if last.due and event.due:  # the guard also restarts one service at a time for maintenance
-        return earlier_part(state, services, [str(event.request.restart)], situation.now)
+    if previous is None or not previous.is_finished:
+        return previous if changed else None
+    if previous.started_externally and event.request.follow:
+        return earlier_part(state, services, changed, context.now)
+    if previous.due and event.due:  # the guard also restarts one service at a time for maintenance
+        return earlier_part(state, services, [str(event.request.restart)], context.now)
     return None
 
 
 def earlier_part(
     state: GuardState, services: Services, names: Collection[str], now: float
 ) -> DeploymentRecord | None:
-    """Return the last record if it succeeded recently, and these other services get its change."""
-    last = state.record
+    """Return the previous record if the services in ``names`` are the next to receive its change.
+
+    That record must have succeeded without touching these services, and its watch must still be
+    active or have found a failure.
+    """
+    previous = state.record
     watch = state.watch
     if not (
-        last and watch and watch.deployment == last.id and last.status is RecordStatus.SUCCEEDED
+        previous
+        and watch
+        and watch.deployment == previous.id
+        and previous.status is RecordStatus.SUCCEEDED
     ):
         return None
     is_recent = watch.failure or watch.is_on(now)
-    if last.rolls_back or not (is_recent and names and last.targets.keys().isdisjoint(names)):
+    if previous.rolls_back or not (
+        is_recent and names and previous.targets.keys().isdisjoint(names)
+    ):
         return None
     change = Change.in_ecs(state, select(services, names))
-    return last if change.extends(Change.of_record(last, services)) else None
+    return previous if change.extends(Change.of_record(previous, services)) else None
 
 
 def continue_change(
-    last: DeploymentRecord,
+    previous: DeploymentRecord,
     new: DeploymentRecord,
     state: GuardState,
     services: Services,
     *,
     automatic: bool,
 ) -> DeploymentRecord:
-    """Return the record of an execution that continues ``last``.
+    """Return the record of an execution that continues ``previous``.
 
     Every field carries over unless it's listed here. ``new`` is the record that the request alone
     would produce. ``automatic`` is false if an operator made the request.
     """
     record = replace(
-        last,
+        previous,
         # These describe the new execution and its request.
         id=new.id,
         after=new.after,
@@ -110,61 +124,66 @@ def continue_change(
         repeats=0,
         failed_in=(),
         # A more recent failure takes precedence.
-        unproven_since=new.unproven_since or last.unproven_since,
+        unproven_since=new.unproven_since or previous.unproven_since,
     )
     change = Change.in_ecs(state, select(services, new.targets))
 
-    if last.is_finished:
-        is_same = change.has_values_of(Change.of_record(last, services))
-        if not (is_same and _bake_still_counts(last, new, state)):
+    if previous.is_finished:
+        has_same_values = change.has_values_of(Change.of_record(previous, services))
+        if not (has_same_values and _bake_still_counts(previous, new, state)):
             record = replace(record, baked=(), skips=())
-        if is_same and state.has_failed_late and not last.only_restarts:
-            record = replace(record, failed_in=tuple(last.targets))
+        if has_same_values and state.has_failed_late and not previous.only_restarts:
+            record = replace(record, failed_in=tuple(previous.targets))
         return replace(
             record,
             # The finished services remain targets, so that a rollback covers them.
-            targets={**last.targets, **new.targets},
-            inherited=deployment_ids(last.targets.values()),
+            targets={**previous.targets, **new.targets},
+            inherited=deployment_ids(previous.targets.values()),
             ignored_alarms_and_tasks=tuple(
                 sorted(
-                    {*last.ignored_alarms_and_tasks, *_failed_tasks(select(services, last.targets))}
+                    {
+                        *previous.ignored_alarms_and_tasks,
+                        *_list_failed_tasks(select(services, previous.targets)),
+                    }
                 )
             ),
             skips=new.skips or record.skips,
         )
 
     is_resume = new.started_externally and not automatic
-    if not automatic or differ(change.after, last.target_versions):
+    if not automatic or differ(change.after, previous.target_versions):
         record = replace(record, paused="")  # the operator has acted, or this may be the fix
     if not is_resume:
         record = replace(record, skips=new.skips)  # they were only granted to that deployment
-    if not (new.started_externally and last.holds(services)):
+    if not (new.started_externally and previous.holds(services)):
         record = replace(record, withdrawn={})  # a newer deployment takes their place
-    if not last.is_back_everywhere(services):
+    if not previous.is_back_everywhere(services):
         record = replace(record, not_restored={})  # this isn't the same rollback any more
     # A failed deployment stays blocked unless the operator resumes it. Where ECS has already
     # completed it, it remains a target, and only its future failures count against a fix.
     settled = [service for service in services if not service.replaced]
-    bad = {*last.failed_deployment_ids} - {*primaries(settled)} if automatic else set()
-    if last.restarts_in_outage and differ(change.after, change.before):
-        bad |= {*deployment_ids(last.targets.values())}  # failing restarts aren't part of the fix
-    rejudged = [
+    failed_ids = {*previous.failed_deployment_ids} - {*primaries(settled)} if automatic else set()
+    if previous.restarts_in_outage and differ(change.after, change.before):
+        failed_ids |= {
+            *deployment_ids(previous.targets.values())
+        }  # failing restarts aren't part of the fix
+    to_reassess = [
         service
         for service in settled
-        if last.failed_deployment_ids and service.primary.id in last.suspects
+        if previous.failed_deployment_ids and service.primary.id in previous.suspects
     ]
-    listed = {target.id for service in services for target in service.active_deployments}
+    active_ids = {target.id for service in services for target in service.active_deployments}
     return replace(
         record,
         targets={
             name: target
             for name, target in new.targets.items()
-            if name not in record.withdrawn and target.id not in bad
+            if name not in record.withdrawn and target.id not in failed_ids
         },
-        failed_deployment_ids=tuple(sorted(bad)),
-        rollback_deployments=last.rollback_targets,
-        leftover_deployment_ids=tuple(sorted(listed.intersection(last.suspects))),
-        ignored_alarms_and_tasks=_failed_tasks(services if is_resume else rejudged),
+        failed_deployment_ids=tuple(sorted(failed_ids)),
+        rollback_deployments=previous.rollback_targets,
+        leftover_deployment_ids=tuple(sorted(active_ids.intersection(previous.suspects))),
+        ignored_alarms_and_tasks=_list_failed_tasks(services if is_resume else to_reassess),
         resumed=not automatic,
         # Nothing that an unfinished execution deployed counts as proven.
         inherited=(),
@@ -173,12 +192,14 @@ def continue_change(
     )
 
 
-def _failed_tasks(services: Services) -> tuple[str, ...]:
+def _list_failed_tasks(services: Services) -> tuple[str, ...]:
     """Return the tasks that have already failed, which don't count against the new execution."""
     return tuple(task.arn for service in services for task in service.current if task.failure)
 
 
-def _bake_still_counts(last: DeploymentRecord, new: DeploymentRecord, state: GuardState) -> bool:
+def _bake_still_counts(
+    previous: DeploymentRecord, new: DeploymentRecord, state: GuardState
+) -> bool:
     """Whether the previous execution's bake counts for the next service. It doesn't if a node has
     failed since.
 
@@ -191,4 +212,4 @@ def _bake_still_counts(last: DeploymentRecord, new: DeploymentRecord, state: Gua
         or ReplacementReason.RETIRING in new.due.values()
     ):
         return False
-    return not last.only_restarts or new.began - state.watch.began <= _NEXT_RESTART_SECONDS
+    return not previous.only_restarts or new.began - state.watch.began <= _NEXT_RESTART_SECONDS

@@ -1,4 +1,9 @@
-"""Updates a running execution's record from what ECS shows."""
+"""Updates a running execution's record from what ECS shows.
+
+A *target* is an ECS deployment that the record follows, and a *leftover* is a target that an
+earlier execution left behind. A *serial* tool updates one service at a time. To *unpin* a service
+is to redeploy the team's image tags after a rollback has replaced them with digests.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +27,11 @@ from quorumshift.guard.model.versions import differ
 
 
 def follow_ecs(
-    state: GuardState, record: DeploymentRecord, event: Observed, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, event: Observed, context: TransitionContext
 ) -> DeploymentRecord:
     """Add the services that a tool has updated since the last poll, and detect a rollback or a
     competing deployment."""
-    services = situation.services
+    services = context.services
     if record.status is RecordStatus.ROLLING_BACK:
         return _follow_rollback(state, record, services)
     if record.status is not RecordStatus.RUNNING:
@@ -56,54 +61,71 @@ def follow_ecs(
                 record = replace(record, baked=(), skips=())
             continue
         # DescribeServices is eventually consistent, so the target may just not be visible yet.
-        is_overdue = situation.now - max(record.began, target.at) >= LAG_SECONDS
+        is_overdue = context.now - max(record.began, target.at) >= LAG_SECONDS
         if service.name in event.shown or service.has_known(target) or is_overdue:
-            return _after_target_replaced(record, service, target, services)
-    record = with_tried_versions(record, situation)
+            return _handle_replaced_target(record, service, target, services)
+    record = with_tried_versions(record, context)
     return as_rollback(record) if _has_become_revert(state, record, services) else record
 
 
 def _may_follow(record: DeploymentRecord, service: ServiceState) -> bool:
-    """Whether this execution can take on the service's deployment. Restarts and rollbacks check no
-    alarms, so they can't take on anything new. A fix also mustn't fail with failing restarts."""
+    """Whether this execution can adopt the service's primary deployment, or must make way for
+    another.
+
+    Restarts and rollbacks check no alarms, so they can't adopt a new version. Nor can a restart
+    during an outage, because its failing tasks would count against the fix.
+    """
     if record.restarts:
         return service.name == record.restarts
     if record.started_externally and not record.targets:
         return False  # it was started for deployments that no longer exist
-    keeps_version = record.rolls_back or (record.started_externally and record.restarts_in_outage)
-    return not (keeps_version and record.good(service.name).differs(service.version))
+    requires_good_version = record.rolls_back or (
+        record.started_externally and record.restarts_in_outage
+    )
+    return not (requires_good_version and record.good(service.name).differs(service.version))
 
 
 def _has_replaced_leftover(
     record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef
 ) -> bool:
-    """Whether the tool that started this execution has now reached a service with a leftover."""
+    """Whether ``target`` is a leftover that was replaced by the same tool run that started this
+    execution. The execution then adopts the replacement instead of being superseded."""
     if target.id in record.inherited:
         # That service had finished. Sending it back to the good version undoes the whole change.
         return record.only_restarts or not record.is_back(service)
     leftovers = record.leftovers
     # An execution that began with only leftovers reports their revision, so it can't adopt another.
     has_own_target = any(
-        own.id not in leftovers and own.at <= record.began for own in record.targets.values()
+        other.id not in leftovers and other.at <= record.began for other in record.targets.values()
     )
-    return target.id in leftovers and has_own_target and not _is_by_ecs(record, service, target)
+    return (
+        target.id in leftovers
+        and has_own_target
+        and not _was_rolled_back_by_ecs(record, service, target)
+    )
 
 
-def _is_by_ecs(record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef) -> bool:
-    """Whether ECS has rolled the target back, to the previous deployment or with a new one."""
+def _was_rolled_back_by_ecs(
+    record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef
+) -> bool:
+    """Whether ECS has rolled the target back, either by making an older deployment primary again or
+    by redeploying the good version after the target failed."""
     is_good = not record.good(service.name).differs(service.version)
     return service.primary.at < target.at or (is_good and bool(service.why_failed(target.id)))
 
 
-def _after_target_replaced(
+def _handle_replaced_target(
     record: DeploymentRecord, service: ServiceState, target: EcsDeploymentRef, services: Services
 ) -> DeploymentRecord:
-    """Roll back if the service has returned to the good version. Otherwise this is superseded."""
+    """Update the record after another ECS deployment has replaced ``target``. If the service was
+    rolled back or reverted, roll back the whole deployment. Otherwise the record is superseded."""
     good = record.good(service.name)
-    tried = record.target_versions.get(service.name)
-    was_new = not good.is_same(tried) if tried else target.revision != good.revision
+    target_version = record.target_versions.get(service.name)
+    was_new = (
+        not good.is_same(target_version) if target_version else target.revision != good.revision
+    )
     is_reverted = was_new and record.is_back(service) and not record.only_restarts
-    if not (is_reverted or _is_by_ecs(record, service, target)):
+    if not (is_reverted or _was_rolled_back_by_ecs(record, service, target)):
         return superseded(record, service.primary.name)
     cause = service.why_failed(target.id) or "requested by ECS or a user"
     why = f"service {service.name} was rolled back: {cause}"
@@ -115,20 +137,21 @@ def _has_become_revert(state: GuardState, record: DeploymentRecord, services: Se
     still had that version, the execution had to be treated as a normal deployment."""
     if not (record.started_externally and record.follows_other_version(services)):
         return False
-    is_shown = record.shown_targets(services) == record.targets
+    all_targets_are_primary = record.shown_targets(services) == record.targets
     is_unpinning = any(map(state.asks_for_tag, services))
-    return is_shown and record.is_back_everywhere(services) and not is_unpinning
+    return all_targets_are_primary and record.is_back_everywhere(services) and not is_unpinning
 
 
 def _follow_rollback(
     state: GuardState, record: DeploymentRecord, services: Services
 ) -> DeploymentRecord:
-    """Record which services are heading back, unless a new deployment supersedes the rollback."""
+    """Record the deployments that restore the good version, unless a new deployment supersedes the
+    rollback."""
     for service in services:
         if state.asks_for_tag(service) or _supersedes_rollback(record, service):
             return superseded(record, service.primary.name)
-    arrived = primary_by_service(filter(record.is_back, services))
-    return replace(record, rollback_deployments={**record.rollback_deployments, **arrived})
+    rollbacks = primary_by_service(filter(record.is_back, services))
+    return replace(record, rollback_deployments={**record.rollback_deployments, **rollbacks})
 
 
 def _supersedes_rollback(record: DeploymentRecord, service: ServiceState) -> bool:
@@ -140,14 +163,14 @@ def _supersedes_rollback(record: DeploymentRecord, service: ServiceState) -> boo
     rollback = record.rollback_deployments.get(name)
     if primary.id in record.failed_deployment_ids:
         return False
-    if primary.at <= target.at:  # a service that it never reached may be getting the fix
+    if primary.at <= target.at:  # a service without a target may be getting the fix
         return record.restarts_in_outage and record.good(name).differs(service.version)
     if record.has_nothing_to_undo and rollback and not service.why_failed(rollback.id):
         return primary.at > rollback.at  # after a failed restart, another restart is the fix
     is_bad = name in record.target_versions and record.target_versions[name].is_same(
         service.version
     )
-    # ``back`` can include a team's deployment whose tag later resolved to a different image.
+    # The recorded rollback may be a team's deployment whose tag later resolved to another image.
     is_rollback = primary == rollback and (primary.revision == record.before.get(name) or is_bad)
     if is_rollback or record.is_back(service):
         return False
@@ -156,21 +179,22 @@ def _supersedes_rollback(record: DeploymentRecord, service: ServiceState) -> boo
     return rollback is not None and primary.at > rollback.at and not is_bad
 
 
-def with_tried_versions(record: DeploymentRecord, situation: TransitionContext) -> DeploymentRecord:
-    """Record what the targets run: their digests, their edits, and whether they're irreversible."""
-    for service in select(situation.services, record.forward_targets):
+def with_tried_versions(record: DeploymentRecord, context: TransitionContext) -> DeploymentRecord:
+    """Record what the targets run: their digests, their edits, and whether they're irreversible. A
+    deployment's recorded version is only overwritten by one whose digests are all known."""
+    for service in select(context.services, record.forward_targets):
         name = service.name
         version = service.version
-        known = record.target_versions.get(name)
+        recorded = record.target_versions.get(name)
         if record.targets[name].id != version.deployment:
             continue
-        if version.is_complete or not (known and known.deployment == version.deployment):
+        if version.is_complete or not (recorded and recorded.deployment == version.deployment):
             record = replace(record, target_versions={**record.target_versions, name: version})
         if edits := service.edits(record.good(name)) - {*record.edits}:
             record = replace(record, edits=(*record.edits, *sorted(edits)))
-        if is_irreversible(record, service, situation):
+        if is_irreversible(record, service, context):
             record = replace(record, metadata=replace(record.metadata, irreversible=True))
-        if converts(record, service, situation) and service.started:
+        if converts(record, service, context) and service.started:
             record = replace(record, converted=record.converted or name)
     return record
 
@@ -181,14 +205,15 @@ def superseded(record: DeploymentRecord, by: str) -> DeploymentRecord:
 
 
 def as_rollback(record: DeploymentRecord) -> DeploymentRecord:
-    """Mark a running record whose own targets lead back to the good version. That's stored as
-    ``ungated`` on a foreign record, which older releases understand."""
+    """Mark a running record whose own targets restore the good version, and remove its approvals
+    and other waits. This is stored as ``ignores_alarms_and_freeze`` on an externally started
+    record, which older releases understand."""
     if record.rolls_back:
         return record
-    mark = replace(record.metadata, irreversible=False, approve=())
+    metadata = replace(record.metadata, irreversible=False, approve=())
     return replace(
         record,
-        metadata=mark,
+        metadata=metadata,
         ignores_alarms_and_freeze=True,
         irreversible=False,
         lacks_snapshot="",
@@ -197,10 +222,14 @@ def as_rollback(record: DeploymentRecord) -> DeploymentRecord:
 
 
 def rolling_back(record: DeploymentRecord, services: Services) -> DeploymentRecord:
-    """Begin a record's rollback, and mark its targets as bad. If it deployed a new version, the
+    """Begin a record's rollback, and mark its targets as failed. If it deployed a new version, the
     targets that the team has already reverted are exempt."""
-    bad = dict.fromkeys((*record.failed_deployment_ids, *deployment_ids(record.targets.values())))
+    failed_ids = dict.fromkeys(
+        (*record.failed_deployment_ids, *deployment_ids(record.targets.values()))
+    )
     if differ(record.target_versions, record.versions):
         for reverted in primaries(filter(record.is_back, services)):
-            bad.pop(reverted, None)
-    return replace(record, status=RecordStatus.ROLLING_BACK, failed_deployment_ids=tuple(bad))
+            failed_ids.pop(reverted, None)
+    return replace(
+        record, status=RecordStatus.ROLLING_BACK, failed_deployment_ids=tuple(failed_ids)
+    )

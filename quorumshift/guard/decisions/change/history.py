@@ -10,7 +10,8 @@ from quorumshift.guard.model.services import Services, ServiceState
 from quorumshift.guard.model.state import Earlier, GuardState
 from quorumshift.guard.model.versions import Version, Versions, differ
 
-_MOST_EARLIER, _MOST_IMAGES = 10, 500
+_MAX_EARLIER_VERSIONS = 10
+_MAX_STORED_IMAGES = 500
 """Limits on the history, which keep the state within DynamoDB's 400 KB per item."""
 
 
@@ -20,44 +21,49 @@ def accept_as_good(state: GuardState, services: Services) -> GuardState:
     The previous one becomes a rollback target, unless the team has just rolled back from it after
     a failure, or it was only a half-finished update.
     """
-    running = {service.name: _best_known_version(state, service) for service in services}
+    running = {service.name: _get_best_known_version(state, service) for service in services}
     if not differ(running, state.good):
         return replace(state, good=running)
     earlier = [entry for entry in state.earlier if differ(running, entry.versions)]
     was_abandoned = state.has_failed_late and len(earlier) < len(state.earlier)
     if not (was_abandoned or _only_catches_up(state, running)):
         earlier.insert(0, Earlier(state.good))
-    images = sum(len(version.images) for version in running.values())
-    most = max(1, min(_MOST_EARLIER, _MOST_IMAGES // max(1, images)))
-    return replace(state, good=running, earlier=tuple(earlier[:most]), watch=None)
+    image_count = sum(len(version.images) for version in running.values())
+    max_entries = max(1, min(_MAX_EARLIER_VERSIONS, _MAX_STORED_IMAGES // max(1, image_count)))
+    return replace(state, good=running, earlier=tuple(earlier[:max_entries]), watch=None)
 
 
-def reopen(state: GuardState, last: DeploymentRecord) -> GuardState:
+def reopen(state: GuardState, previous: DeploymentRecord) -> GuardState:
     """Undo :func:`accept_as_good` for a change that turns out to have more services.
 
-    If the change was replacing a version that had failed, that failure is recorded again.
+    The post-deployment watch is dropped, unless the change was replacing a version that had failed
+    (so that a rollback was futile). That failure is then recorded in the watch again.
     """
     earlier = state.earlier
-    if earlier and not differ(earlier[0].versions, last.versions):
+    if earlier and not differ(earlier[0].versions, previous.versions):
         earlier = earlier[1:]
-    failed = None
-    if state.watch and state.watch.no_way_back and not last.only_restarts:
-        since = last.unproven_since or 0.0
-        failed = replace(state.watch, failure="a voter failed", since=since, no_way_back=False)
-    return replace(state, good={**state.good, **last.versions}, earlier=earlier, watch=failed)
+    failed_watch = None
+    if state.watch and state.watch.no_way_back and not previous.only_restarts:
+        since = previous.unproven_since or 0.0
+        failed_watch = replace(
+            state.watch, failure="a voter failed", since=since, no_way_back=False
+        )
+    return replace(
+        state, good={**state.good, **previous.versions}, earlier=earlier, watch=failed_watch
+    )
 
 
 def _only_catches_up(state: GuardState, running: Versions) -> bool:
     """Whether these versions only bring the last image update to services that had missed it."""
-    behind = left_behind(state)
+    lagging = left_behind(state)
     return all(
-        name in behind and version.has_images_of(behind[name])
+        name in lagging and version.has_images_of(lagging[name])
         for name, version in running.items()
         if version.differs(state.good.get(name, version))
     )
 
 
-def _best_known_version(state: GuardState, service: ServiceState) -> Version:
+def _get_best_known_version(state: GuardState, service: ServiceState) -> Version:
     """Return a service's version, using the stored digests if ECS no longer shows them. ECS
     forgets a stopped task after an hour."""
     version = service.version

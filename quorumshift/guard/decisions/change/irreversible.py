@@ -12,53 +12,58 @@ from quorumshift.guard.model.versions import IrreversibleUpgrades
 _REVERSIBLE = IrreversibleUpgrades(images=(), numbers=0, at_first_start=False)
 
 
-def _rule(situation: TransitionContext) -> IrreversibleUpgrades:
-    return situation.one_way or _REVERSIBLE
+def _get_upgrade_rule(context: TransitionContext) -> IrreversibleUpgrades:
+    """Return the server's rule for irreversible upgrades, or a rule that matches no upgrade."""
+    return context.one_way or _REVERSIBLE
 
 
 def is_irreversible(
-    record: DeploymentRecord, service: ServiceState, situation: TransitionContext
+    record: DeploymentRecord, service: ServiceState, context: TransitionContext
 ) -> bool:
-    """Whether the request or the server's upgrade rules make this service's update irreversible."""
+    """Whether the request or the server's upgrade rules make this service's update irreversible. A
+    change that only affects the ECS service's own settings (``setup``) never is."""
     good = record.good(service.name)
     version = service.version
     is_new = good.differs(replace(version, setup=""))
-    return is_new and (record.irreversible or _rule(situation).covers(good, version))
+    return is_new and (record.irreversible or _get_upgrade_rule(context).covers(good, version))
 
 
-def converts(record: DeploymentRecord, service: ServiceState, situation: TransitionContext) -> bool:
+def converts(record: DeploymentRecord, service: ServiceState, context: TransitionContext) -> bool:
     """Whether this service's node converts its data as soon as the new version starts. A managed
     member starts with an empty directory, so only a static one has data to convert."""
-    rule = _rule(situation)
-    has_data = situation.static and (service.version.keeps_data or rule.external_data)
+    rule = _get_upgrade_rule(context)
+    has_data = context.static and (service.version.keeps_data or rule.external_data)
     at_first_start = record.irreversible or rule.at_first_start
-    return has_data and at_first_start and is_irreversible(record, service, situation)
+    return has_data and at_first_start and is_irreversible(record, service, context)
 
 
-def converted_service(record: DeploymentRecord, situation: TransitionContext) -> str:
-    """Return a service that has converted its data, or might before ECS acts on a rollback."""
+def converted_service(record: DeploymentRecord, context: TransitionContext) -> str:
+    """Return the name of a service that has converted its data, or might do so before ECS acts on a
+    rollback. Return an empty string if there is none."""
     starting = (
         service.name
-        for service in situation.services
-        if converts(record, service, situation) and _is_starting(service)
+        for service in context.services
+        if converts(record, service, context) and _is_starting(service)
     )
     return record.converted or next(starting, "")
 
 
 def _is_starting(service: ServiceState) -> bool:
+    """Whether a new task may be starting: none has failed, and either ECS has created one or no old
+    task is left to block it."""
     if service.failures(service.primary.id):  # for example, the image can't be pulled
         return False
     return bool(service.current) or not service.wanted
 
 
-def why_no_way_back(record: DeploymentRecord, situation: TransitionContext) -> str:
+def why_no_way_back(record: DeploymentRecord, context: TransitionContext) -> str:
     """Return why the old version couldn't start after a rollback, or an empty string."""
-    if converted := converted_service(record, situation):
-        store = "database" if _rule(situation).external_data else "volume"
+    if converted := converted_service(record, context):
+        store = "database" if _get_upgrade_rule(context).external_data else "volume"
         return (
             f"the new version has already opened the {store} used by {converted}, so it is unsafe "
             "to run the old version"
         )
-    if record.is_final(situation.services):
+    if record.is_final(context.services):
         return "the change is irreversible and the last old node has left the cluster"
-    return situation.image_gone
+    return context.image_gone

@@ -20,29 +20,34 @@ MOST_TRIES = 2
 
 
 def remember(
-    known: Rejected | None, record: DeploymentRecord, services: Services
+    rejected: Rejected | None, record: DeploymentRecord, services: Services
 ) -> Rejected | None:
-    """Return the rejected version after this record's latest event.
+    """Return the rejected version to store after this record's latest event.
 
-    Only an automatic rollback uses up an attempt. A successful deployment clears the memory if it
+    An external deployment's new version is rejected if it fails or is stopped, but only an
+    automatic rollback uses up an attempt. A successful deployment clears the rejection if it
     covered a service where the version had failed.
     """
-    if not record.forward_targets or record.restarts or (known and known.last == record.id):
-        return known
-    if known and record.status is RecordStatus.SUCCEEDED:
-        return None if record.targets.keys() & {*(known.failed_in or record.targets)} else known
+    if not record.forward_targets or record.restarts or (rejected and rejected.last == record.id):
+        return rejected
+    if rejected and record.status is RecordStatus.SUCCEEDED:
+        return (
+            None if record.targets.keys() & {*(rejected.failed_in or record.targets)} else rejected
+        )
     if (
         not (record.started_externally and record.ended_by)
         or record.status is RecordStatus.SUPERSEDED
     ):
-        return known
+        return rejected
     change = Change.of_record(record, services)
     if not differ(change.after, change.before):
-        return known
-    tries = known.tries if known and change.repeats(known) else 0
+        return rejected
+    tries = rejected.tries if rejected and change.repeats(rejected) else 0
     if record.rolls_back and record.ended_by is not EndedBy.REQUEST:
         tries += 1
-    failed_in = _services_with_tasks(record, services) or record.failed_in or tuple(record.targets)
+    failed_in = (
+        _list_services_with_tasks(record, services) or record.failed_in or tuple(record.targets)
+    )
     values = Change.of_record(record, select(services, failed_in)).values or change.values
     return Rejected(change.after, record.id, tries, failed_in, record.edits, tuple(sorted(values)))
 
@@ -53,8 +58,9 @@ def mark_repeat(
     unfinished: DeploymentRecord | None,
     services: Services,
 ) -> DeploymentRecord:
-    """Mark a new record that deploys the rejected version again. The deployments that a hold left
-    behind aren't a new attempt."""
+    """If a new record deploys the rejected version again, note where that version failed, and
+    whether it has used up its attempts. Deployments that a hold left behind aren't a new attempt.
+    """
     rejected = state.rejected
     if rejected is None or record.rolls_back:
         return record
@@ -72,7 +78,7 @@ def mark_repeat(
     )
 
 
-def _services_with_tasks(record: DeploymentRecord, services: Services) -> tuple[str, ...]:
+def _list_services_with_tasks(record: DeploymentRecord, services: Services) -> tuple[str, ...]:
     """Return the services in which ECS has started a task for this record."""
-    targets = deployment_ids(record.targets.values())
-    return tuple(service.name for service in services if service.tasks_of(*targets))
+    target_ids = deployment_ids(record.targets.values())
+    return tuple(service.name for service in services if service.tasks_of(*target_ids))

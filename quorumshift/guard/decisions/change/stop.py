@@ -43,18 +43,18 @@ def on_condemned(
     state: GuardState,
     record: DeploymentRecord,
     event: FailureDetected,
-    situation: TransitionContext,
+    context: TransitionContext,
 ) -> Outcome:
     """Roll a failed deployment back, or hold it if that isn't allowed or wouldn't help."""
-    services = situation.services
+    services = context.services
     if record.status is RecordStatus.SUPERSEDED:
         return with_record(state, record)
-    unlock = state.unlocked(situation.now)
-    may_roll_back = not record.started_externally or situation.roll_back_others
-    has_turned = record.status is RecordStatus.ROLLING_BACK
-    if has_turned and (unlock or not may_roll_back) and not why_no_way_back(record, situation):
+    unlock = state.unlocked(context.now)
+    may_roll_back = not record.started_externally or context.roll_back_others
+    is_rolling_back = record.status is RecordStatus.ROLLING_BACK
+    if is_rolling_back and (unlock or not may_roll_back) and not why_no_way_back(record, context):
         # ECS or the team is rolling back. Trust their deployments until a task shows otherwise.
-        theirs = (
+        reverting = (
             service
             for service in services
             if service.primary.id not in record.failed_deployment_ids
@@ -63,61 +63,66 @@ def on_condemned(
             state,
             replace(
                 record,
-                rollback_deployments={**primary_by_service(theirs), **record.rollback_deployments},
+                rollback_deployments={
+                    **primary_by_service(reverting),
+                    **record.rollback_deployments,
+                },
             ),
         )
 
     cause = EndedBy.NOTHING if event.blameless else EndedBy.CHECK
     record = replace(record, ended_by=record.ended_by or cause, message=event.why, overdue=False)
     if unlock:
-        return _hold_instead(state, record, situation, unlock.text)
+        return _hold_instead(state, record, context, unlock.text)
     # Only an explicit ``roll_back_others = false`` forbids an urgent rollback.
-    is_allowed = may_roll_back or (event.urgent and situation.roll_back_others is None)
-    if is_allowed and (has_turned or _rollback_helps(state, record, event, situation)):
-        return roll_back_or_hold(state, record, situation)
+    is_allowed = may_roll_back or (event.urgent and context.roll_back_others is None)
+    if is_allowed and (is_rolling_back or _rollback_helps(state, record, event, context)):
+        return roll_back_or_hold(state, record, context)
     if record.has_nothing_to_undo or not record.has_way_back(services):
-        state = _with_good_version_failing(state, record, situation)
-    return with_record(state, held(record, situation, event.why))
+        state = _mark_good_version_failing(state, record, context)
+    return with_record(state, held(record, context, event.why))
 
 
 def _rollback_helps(
     state: GuardState,
     record: DeploymentRecord,
     event: FailureDetected,
-    situation: TransitionContext,
+    context: TransitionContext,
 ) -> bool:
-    """Whether a rollback would leave the cluster better off than a hold."""
-    if situation.has_twins or (event.urgent and not record.rolls_back):
+    """Whether a rollback would leave the cluster better off than a hold. It always would if a node
+    has a twin, or if the failure is urgent because a hold wouldn't last."""
+    if context.has_twins or (event.urgent and not record.rolls_back):
         return True
     # If the previous version was failing, it may be what set off a cluster-wide alarm.
     was_failing = state.watch and state.watch.failure and not state.watch.no_way_back
-    return record.has_way_back(situation.services) and not (was_failing and event.of_cluster)
+    return record.has_way_back(context.services) and not (was_failing and event.of_cluster)
 
 
 def on_stuck(
-    state: GuardState, record: DeploymentRecord, event: Stuck, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, event: Stuck, context: TransitionContext
 ) -> Outcome:
     """Hold a deployment or a rollback that can't continue."""
     if record.status is RecordStatus.ROLLING_BACK:
         if event.overdue:  # someone stopped the deployment just before its deadline
             return with_record(state, record)
-        if record.is_back_everywhere(situation.services):
-            state = _with_good_version_failing(state, record, situation)
-    record = held(record, situation, event.why, frozen=event.frozen)
+        if record.is_back_everywhere(context.services):
+            state = _mark_good_version_failing(state, record, context)
+    record = held(record, context, event.why, frozen=event.frozen)
     return with_record(state, replace(record, overdue=event.overdue))
 
 
-def _with_good_version_failing(
-    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+def _mark_good_version_failing(
+    state: GuardState, record: DeploymentRecord, context: TransitionContext
 ) -> GuardState:
-    """Record that new tasks fail on the good version too."""
-    new_watch = watch.begun(record, situation.services, situation.now, no_way_back=True)
-    failed = replace(new_watch, failure=record.message or "a new task failed")
-    return state if state.has_failed_late else replace(state, watch=failed)
+    """Record that new tasks fail on the good version too. That's stored as a failed post-deployment
+    watch, unless the state already has one."""
+    new_watch = watch.begun(record, context.services, context.now, no_way_back=True)
+    failed_watch = replace(new_watch, failure=record.message or "a new task failed")
+    return state if state.has_failed_late else replace(state, watch=failed_watch)
 
 
 def on_expiring(
-    state: GuardState, record: DeploymentRecord, event: Expiring, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, event: Expiring, context: TransitionContext
 ) -> Outcome:
     """Act before locks that ECS won't renew expire, at which point it would stop every old task.
 
@@ -125,95 +130,102 @@ def on_expiring(
     services that still have their old tasks, and ``resume`` deploys it again. It's rolled back if
     it has failed, if a service runs both versions, or if withdrawing it didn't work.
     """
-    if situation.roll_back_others is False or state.unlocked(situation.now):
+    if context.roll_back_others is False or state.unlocked(context.now):
         stuck = Stuck(record.id, event.why, overdue=record.overdue)
-        return on_stuck(state, record, stuck, situation)
-    waiting = [service for service in situation.services if service.replaced]
+        return on_stuck(state, record, stuck, context)
+    waiting = [service for service in context.services if service.replaced]
     is_untouched = all(_count_old_tasks(record, service) >= service.desired for service in waiting)
     has_not_failed = record.status is RecordStatus.RUNNING or record.only_waits
     can_withdraw = has_not_failed and is_untouched and not (record.withdrawn and waiting)
-    if not (can_withdraw or why_no_way_back(record, situation)):
+    if not (can_withdraw or why_no_way_back(record, context)):
         urgent = FailureDetected(record.id, event.why, urgent=True, blameless=True)
-        return on_condemned(state, record, urgent, situation)
+        return on_condemned(state, record, urgent, context)
     withdrawn = {
         service.name: service.version
         for service in waiting
         if _count_old_tasks(record, service) and service.name != record.converted
     }
     if record.is_open:
-        record = replace(held(record, situation, event.why), overdue=has_not_failed)
+        record = replace(held(record, context, event.why), overdue=has_not_failed)
     record = replace(record, withdrawn={**withdrawn, **record.withdrawn})
     return Outcome(replace(state, record=record), withdraws=tuple(withdrawn))
 
 
 def _count_old_tasks(record: DeploymentRecord, service: ServiceState) -> int:
     """Count the tasks of the good version that ECS's built-in rollback would keep."""
-    good = record.good(service.name).deployment
+    good_id = record.good(service.name).deployment
     fallback = service.fallback
-    if not (fallback and fallback.deployment == good):
+    if not (fallback and fallback.deployment == good_id):
         return 0
-    return sum(task.version.deployment == good for task in service.wanted)
+    return sum(task.version.deployment == good_id for task in service.wanted)
 
 
 def on_stopped(
-    state: GuardState, record: DeploymentRecord, event: Stopped, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, event: Stopped, context: TransitionContext
 ) -> Outcome:
-    """Roll back at the operator's request, or refuse if that's impossible."""
-    if (why := why_no_way_back(record, situation)) and not event.preempted:
+    """Roll back at the operator's request, or refuse if that's impossible. A stop that makes way
+    for another deployment isn't refused, and holds the deployment instead."""
+    if (why := why_no_way_back(record, context)) and not event.preempted:
         return Outcome(state, refusal=why)
     record = replace(record, ended_by=EndedBy.REQUEST, message="a stop was requested")
-    return roll_back_or_hold(state, record, situation)
+    return roll_back_or_hold(state, record, context)
 
 
 def roll_back_or_hold(
-    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, context: TransitionContext
 ) -> Outcome:
     """Begin the rollback, or hold the deployment if the old version couldn't start."""
-    if why := why_no_way_back(record, situation):
-        converted = converted_service(record, situation)
-        record = replace(record, converted=converted, image_gone=bool(situation.image_gone))
-        return _hold_instead(state, record, situation, why)
-    ahead = primary_by_service(record.not_back(situation.services))
+    if why := why_no_way_back(record, context):
+        converted = converted_service(record, context)
+        record = replace(record, converted=converted, image_gone=bool(context.image_gone))
+        return _hold_instead(state, record, context, why)
+    to_undo = primary_by_service(record.not_back(context.services))
     record = replace(
         record,
-        failed_deployment_ids=(*record.failed_deployment_ids, *deployment_ids(ahead.values())),
+        failed_deployment_ids=(*record.failed_deployment_ids, *deployment_ids(to_undo.values())),
         rollback_deployments={
             name: target
             for name, target in record.rollback_deployments.items()
-            if name not in ahead
+            if name not in to_undo
         },
         image_gone=False,
         overdue=False,
         withdrawn={},
     )
-    record = rolling_back(record, situation.services)
+    record = rolling_back(record, context.services)
     return Outcome(replace(state, record=record, pins={}), rolls_back=True)
 
 
 def _hold_instead(
-    state: GuardState, record: DeploymentRecord, situation: TransitionContext, reason: str
+    state: GuardState, record: DeploymentRecord, context: TransitionContext, reason: str
 ) -> Outcome:
+    """Hold the deployment, and add the ``reason`` for not rolling back to its message."""
     why = f"{record.message.rstrip('. ')}. The deployment was not rolled back because {reason}"
-    return with_record(state, held(record, situation, why))
+    return with_record(state, held(record, context, why))
 
 
 def held(
-    record: DeploymentRecord, situation: TransitionContext, why: str, *, frozen: bool = False
+    record: DeploymentRecord, context: TransitionContext, why: str, *, frozen: bool = False
 ) -> DeploymentRecord:
-    """Hold a record. Its unfinished deployments are marked as bad, so that no later execution gives
-    them a node unless the operator resumes. A hold for a freeze ends automatically."""
-    services = situation.services
-    bad = {*record.failed_deployment_ids}
+    """Hold a record. Its unfinished ECS deployments are marked as failed, so that no later
+    execution gives them a node unless the operator resumes. A hold for a freeze marks none, because
+    it ends automatically."""
+    services = context.services
+    failed_ids = {*record.failed_deployment_ids}
     if not frozen:
-        bad |= {*deployment_ids(record.forward_targets.values())}
-        bad |= {*primaries(record.not_back(services))}
+        failed_ids |= {*deployment_ids(record.forward_targets.values())}
+        failed_ids |= {*primaries(record.not_back(services))}
     return replace(
         record,
         status=RecordStatus.HELD,
         message=why,
         held_at=primaries(services),
         failed_deployment_ids=tuple(
-            sorted(bad.intersection(deployment_ids(find_unfinished_deployments(services).values())))
+            sorted(
+                failed_ids.intersection(
+                    deployment_ids(find_unfinished_deployments(services).values())
+                )
+            )
         ),
         frozen=frozen,
     )

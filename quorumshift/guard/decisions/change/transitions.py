@@ -1,4 +1,9 @@
-"""Applies one event to the stored state. The package's docstring has the state diagram."""
+"""Applies one event to the stored state. The package's docstring has the state diagram.
+
+A record is *open* while its deployment or rollback runs, and its *targets* are the ECS deployments
+that it follows. The *watch* monitors the new voters for 30 minutes afterwards, and a failure during
+that time is a *late* failure.
+"""
 
 from __future__ import annotations
 
@@ -50,71 +55,73 @@ from quorumshift.guard.model.versions import differ
 ORPHANED = "its Step Functions execution ended unexpectedly"
 
 
-def advance(state: GuardState, event: Event, situation: TransitionContext) -> Outcome:
-    """Return the state after an event. A Lambda retry may deliver the same event twice."""
+def advance(state: GuardState, event: Event, context: TransitionContext) -> Outcome:
+    """Refresh the state from ECS, apply an event, and return the outcome. A Lambda retry may
+    deliver the same event twice."""
     if isinstance(event, Unlocked):
         return Outcome(replace(state, unlock=event.unlock))
-    state = state.with_good_versions(situation.services).with_unlock_tags(
-        situation.services, situation.now
+    state = state.with_good_versions(context.services).with_unlock_tags(
+        context.services, context.now
     )
     if (record := state.record) and not record.is_finished:
-        record = with_tried_versions(record, situation)
+        record = with_tried_versions(record, context)
         state = replace(state, record=record)
     if isinstance(event, Requested):
-        return on_requested(state, event, situation)
+        return on_requested(state, event, context)
     if isinstance(event, AtRest):
-        return Outcome(_on_at_rest(state, event, situation))
+        return Outcome(_on_at_rest(state, event, context))
     if isinstance(event, Unwatched):
         return Outcome(state if state.has_failed_late else replace(state, watch=None))
     if record is None or record.id != event.deployment:
         return Outcome(state)
-    outcome = _on_deployment_event(state, record, event, situation)
+    outcome = _on_deployment_event(state, record, event, context)
     if isinstance(event, Stopped | Updated):
         return outcome  # the CLI sends these, possibly to a guard too old to store rejections
-    rejected = rejections.remember(
-        state.rejected, outcome.state.record or record, situation.services
-    )
+    rejected = rejections.remember(state.rejected, outcome.state.record or record, context.services)
     return replace(outcome, state=replace(outcome.state, rejected=rejected))
 
 
 def _on_deployment_event(
-    state: GuardState, record: DeploymentRecord, event: OfDeployment, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, event: OfDeployment, context: TransitionContext
 ) -> Outcome:
     """Apply an event to the newest record. One that doesn't fit its status changes nothing."""
     if isinstance(event, Updated):
         return Outcome(_on_updated(state, record, event))
-    if not (record.is_open or record.holds(situation.services)):
+    if not (record.is_open or record.holds(context.services)):
         return Outcome(state)
     match event:
         case Observed():
-            record = follow_ecs(state, record, event, situation)
+            record = follow_ecs(state, record, event, context)
         case Completed() if record.is_open:
             baked = tuple(dict.fromkeys((*record.baked, *event.baked)))
-            return Outcome(_on_completed(state, replace(record, baked=baked), situation))
+            return Outcome(_on_completed(state, replace(record, baked=baked), context))
         case FailureDetected() if record.is_open or event.urgent or record.only_waits:
-            record = follow_ecs(state, record, Observed(record.id), situation)
-            return on_condemned(state, record, event, situation)
+            record = follow_ecs(state, record, Observed(record.id), context)
+            return on_condemned(state, record, event, context)
         case Stuck() if record.is_open:
-            return on_stuck(state, record, event, situation)
+            return on_stuck(state, record, event, context)
         case Expiring():
-            return on_expiring(state, record, event, situation)
+            return on_expiring(state, record, event, context)
         case Stopped():
-            return on_stopped(state, record, event, situation)
+            return on_stopped(state, record, event, context)
         case Paused() | Skipping() | SnapshotTried():
-            record = _with_gates(record, event)
+            record = _apply_gate_event(record, event)
         case SnapshotOutdated() if record.status is RecordStatus.RUNNING:
             why = "the previous snapshot became outdated while the deployment was waiting"
             record = replace(record, lacks_snapshot=why, snapshot_is_old=True)
         case Straggling() if record.status is RecordStatus.ROLLING_BACK:
-            if not state.unlocked(situation.now):
-                return roll_back_or_hold(state, record, situation)
+            if not state.unlocked(context.now):
+                return roll_back_or_hold(state, record, context)
         case Orphaned() if record.is_open:
-            return _on_orphaned(state, record, event, situation)
+            return _on_orphaned(state, record, event, context)
     return with_record(state, record)
 
 
 def _on_updated(state: GuardState, record: DeploymentRecord, event: Updated) -> GuardState:
-    """Record the deployments that the guard has started, forward or back."""
+    """Record the ECS deployments that the guard has started, as targets or as the rollback.
+
+    A rollback may pin images by digest, so ``pins`` keeps each service's newest rollback.
+    """
     omitted = {name: settings for name, settings in event.omitted.items() if settings}
     record = replace(record, not_restored={**record.not_restored, **omitted})
     if not event.back:
@@ -133,7 +140,7 @@ def _on_updated(state: GuardState, record: DeploymentRecord, event: Updated) -> 
     return replace(state, record=record, good={**state.good, **reachable}, pins=dict(pins))
 
 
-def _with_gates(
+def _apply_gate_event(
     record: DeploymentRecord, event: Paused | Skipping | SnapshotTried
 ) -> DeploymentRecord:
     """Record a pause, a skipped rule, or the result of a snapshot."""
@@ -149,30 +156,34 @@ def _with_gates(
 
 
 def _on_orphaned(
-    state: GuardState, record: DeploymentRecord, event: Orphaned, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, event: Orphaned, context: TransitionContext
 ) -> Outcome:
-    """Close a record whose execution has ended without doing so, based on what ECS shows."""
-    services = situation.services
+    """Resolve a record that its execution left open, based on what ECS shows.
+
+    If nothing is left to do, the record is completed. If its own targets are still being deployed,
+    it's rolled back or held. Otherwise it's superseded, so that a new execution can take over.
+    """
+    services = context.services
     deploying = find_unfinished_deployments(services)
     if record.status is RecordStatus.ROLLING_BACK:
         if _lacks_service_settings(record, services):
-            return roll_back_or_hold(state, record, situation)
-        is_current = False
+            return roll_back_or_hold(state, record, context)
+        all_targets_are_primary = False
         # The rollback of a hold never had an execution, so nothing has checked its result.
-        has_arrived = not record.held_at and record.is_back_everywhere(services)
+        is_complete = not record.held_at and record.is_back_everywhere(services)
     else:
-        is_current = record.shown_targets(services) == record.targets
-        has_arrived = is_current and event.succeeded
-    if has_arrived and not deploying:
-        return Outcome(_on_completed(state, record, situation))
+        all_targets_are_primary = record.shown_targets(services) == record.targets
+        is_complete = all_targets_are_primary and event.succeeded
+    if is_complete and not deploying:
+        return Outcome(_on_completed(state, record, context))
     if event.preempted and deploying:
-        return with_record(state, held(record, situation, ORPHANED))
-    if event.succeeded or not (is_current and deploying):
+        return with_record(state, held(record, context, ORPHANED))
+    if event.succeeded or not (all_targets_are_primary and deploying):
         return with_record(state, superseded(record, "a later execution"))
-    if event.needs_new_tasks and not situation.has_twins:
-        return on_stuck(state, record, Stuck(record.id, ORPHANED, overdue=True), situation)
+    if event.needs_new_tasks and not context.has_twins:
+        return on_stuck(state, record, Stuck(record.id, ORPHANED, overdue=True), context)
     return on_condemned(
-        state, record, FailureDetected(record.id, ORPHANED, blameless=True), situation
+        state, record, FailureDetected(record.id, ORPHANED, blameless=True), context
     )
 
 
@@ -185,7 +196,7 @@ def _lacks_service_settings(record: DeploymentRecord, services: Services) -> boo
 
 
 def _on_completed(
-    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+    state: GuardState, record: DeploymentRecord, context: TransitionContext
 ) -> GuardState:
     """End a deployment or rollback, take what runs as the good version, and watch it."""
     status = (
@@ -193,27 +204,25 @@ def _on_completed(
         if record.status is RecordStatus.RUNNING
         else RecordStatus.ROLLED_BACK
     )
-    next_watch = _watch_after(state, record, situation)
+    next_watch = _choose_next_watch(state, record, context)
     ended = replace(record, status=status)
     return replace(
-        history.accept_as_good(state, situation.services), record=ended, watch=next_watch
-    ).with_good_versions(situation.services)
+        history.accept_as_good(state, context.services), record=ended, watch=next_watch
+    ).with_good_versions(context.services)
 
 
-def _watch_after(
-    state: GuardState, record: DeploymentRecord, situation: TransitionContext
+def _choose_next_watch(
+    state: GuardState, record: DeploymentRecord, context: TransitionContext
 ) -> Watch | None:
     """Return the watch over the tasks that a finished execution started. If the version didn't
     change, an active watch is extended. A rollback doesn't clear an earlier failure."""
     last_watch = state.watch
-    if differ(versions_of(situation.services), state.good):
-        return watch.begun(
-            record, situation.services, situation.now, no_way_back=state.has_failed_late
-        )
-    new_watch = watch.begun(record, situation.services, situation.now, no_way_back=True)
+    if differ(versions_of(context.services), state.good):
+        return watch.begun(record, context.services, context.now, no_way_back=state.has_failed_late)
+    new_watch = watch.begun(record, context.services, context.now, no_way_back=True)
     if not new_watch.voters or (state.has_failed_late and record.rolls_back):
         return last_watch
-    if last_watch and situation.now < last_watch.until:
+    if last_watch and context.now < last_watch.until:
         voters = (*new_watch.voters, *(() if last_watch.failure else last_watch.voters))
         return replace(
             last_watch, deployment=record.id, until=new_watch.until, voters=voters, failure=""
@@ -221,14 +230,14 @@ def _watch_after(
     return new_watch
 
 
-def _on_at_rest(state: GuardState, event: AtRest, situation: TransitionContext) -> GuardState:
+def _on_at_rest(state: GuardState, event: AtRest, context: TransitionContext) -> GuardState:
     """Update the good version and the watch while no deployment is open. A held version that has
     reached every node and stays healthy becomes the good version."""
     record = state.record
-    services = situation.services
+    services = context.services
     if record and record.is_open:
         return state
-    everywhere = record and record.holds(services) and not record.holds_mixed(services)
-    if not state.changed(services) or (everywhere and event.steady):
+    is_held_on_all_nodes = record and record.holds(services) and not record.holds_mixed(services)
+    if not state.changed(services) or (is_held_on_all_nodes and event.steady):
         state = history.accept_as_good(state, services)
     return replace(state, watch=state.watch and watch.observed(state.watch, event.facts, services))

@@ -1,7 +1,7 @@
-"""Reports each trouble as over, once an observation shows that it is.
+"""Resolves each open alert (``context.troubles``) once an observation shows that it's over.
 
-A new trouble gets a row in ``_IS_OVER``. The health and an unlock have none, because ``reports``
-sends their ends with their other changes.
+A new kind of alert needs a row in ``_IS_RESOLVED``. The health and unlock alerts have none, because
+``reports`` resolves them along with their other changes.
 """
 
 from __future__ import annotations
@@ -22,69 +22,77 @@ from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import ResolveAlert
 
 
-def _serves(known: LoopContext) -> bool:
-    """Whether enough nodes are seen healthy. To see no outage is not enough: we may see nothing."""
-    tolerance = known.observation.tolerance
-    return tolerance is not None and tolerance >= 0 and not is_down(known.observation, known.limits)
+def _is_serving(context: LoopContext) -> bool:
+    """Whether enough nodes are confirmed healthy. Finding no outage isn't enough, because the guard
+    may be unable to see the nodes at all."""
+    tolerance = context.observation.tolerance
+    return (
+        tolerance is not None
+        and tolerance >= 0
+        and not is_down(context.observation, context.limits)
+    )
 
 
-def _no_voter_fails(known: LoopContext) -> bool:
-    """Whether the cluster is whole, and the watch has forgotten its failure."""
-    facts = known.observation.facts
-    is_whole = len(facts.health.healthy) >= facts.observation.desired_voters
-    return is_whole and _serves(known) and not known.observation.state.has_failed_late
+def _has_recovered_from_late_failure(context: LoopContext) -> bool:
+    """Whether all voters are healthy, and the post-deployment failure has been cleared."""
+    analysis = context.observation.facts
+    all_healthy = len(analysis.health.healthy) >= analysis.observation.desired_voters
+    return all_healthy and _is_serving(context) and not context.observation.state.has_failed_late
 
 
-def _is_guarded(known: LoopContext) -> bool:
-    """Whether no gap is left, not even one that only the last observation shows. Stopped nodes
-    show none, so the cluster must also serve, with no node unlocked."""
-    gaps = (*known.notes.gaps, *gaps_of(known.observation, known.limits))
-    return all(map(is_hold, gaps)) and _serves(known) and not known.observation.unlock
+def _is_guarded(context: LoopContext) -> bool:
+    """Whether the quorum's protection has no gaps except for a hold, not even unconfirmed ones.
+    Stopped nodes show no gaps, so the cluster must also be serving, with no node unlocked."""
+    gaps = (*context.notes.gaps, *gaps_of(context.observation, context.limits))
+    return all(map(is_hold, gaps)) and _is_serving(context) and not context.observation.unlock
 
 
-def _hold_has_ended(known: LoopContext) -> bool:
-    """Whether nothing is held. A hold with nothing to undo leaves no service unfinished, and lasts
-    until the next deployment."""
-    observation = known.observation
+def _hold_has_ended(context: LoopContext) -> bool:
+    """Whether no deployment is held. A failed restart has nothing to undo and leaves no service
+    unfinished, but still counts as held until the next deployment."""
+    observation = context.observation
     record = observation.record
     awaits_fix = record and record.has_nothing_to_undo and record.holds(observation.services)
     return not (find_held_record(observation) or awaits_fix)
 
 
-_IS_OVER: dict[AlertKind, Callable[[LoopContext], bool]] = {
-    alerts.OUTAGE: _serves,
-    alerts.FAILED_LATE: _no_voter_fails,
+_IS_RESOLVED: dict[AlertKind, Callable[[LoopContext], bool]] = {
+    alerts.OUTAGE: _is_serving,
+    alerts.FAILED_LATE: _has_recovered_from_late_failure,
     alerts.NOT_GUARDED: _is_guarded,
     alerts.HELD: _hold_has_ended,
-    alerts.NO_SNAPSHOT: lambda known: not is_missing(known),
-    alerts.NODES_DUE: lambda known: _serves(known) and not known.maintenance[0].nodes,
+    alerts.NO_SNAPSHOT: lambda context: not is_missing(context),
+    alerts.NODES_DUE: lambda context: _is_serving(context) and not context.maintenance[0].nodes,
 }
 
 
-def report_ends(known: LoopContext) -> DutyResult:
-    """Send the all-clear of each trouble that is over."""
-    return DutyResult(known, _all_clears(known, _IS_OVER))
+def report_ends(context: LoopContext) -> DutyResult:
+    """Resolve each open alert whose problem is over."""
+    return DutyResult(context, _plan_resolutions(context, _IS_RESOLVED))
 
 
-def report_end_of_outage(known: LoopContext) -> DutyResult | None:
-    """Send the all-clear of an outage that the repair loop has seen, ahead of the schedule."""
-    if known.poll.memory.down_since is None or not _serves(known):
+def report_end_of_outage(context: LoopContext) -> DutyResult | None:
+    """Resolve an outage that the repair loop has seen end, without waiting for a scheduled run."""
+    if context.poll.memory.down_since is None or not _is_serving(context):
         return None
-    return DutyResult(known, _all_clears(known, [alerts.OUTAGE]))
+    return DutyResult(context, _plan_resolutions(context, [alerts.OUTAGE]))
 
 
-def _all_clears(known: LoopContext, kinds: Iterable[AlertKind]) -> list[Action]:
-    """Return the messages about those of these troubles that are over. One that was reported during
-    this invocation may be newer than what we have read."""
-    observation = known.observation
-    began = known.invocation.began
-    since = {trouble.event: trouble.since for trouble in known.troubles if trouble.since < began}
+def _plan_resolutions(context: LoopContext, kinds: Iterable[AlertKind]) -> list[Action]:
+    """Return the actions that resolve those of these alerts whose problems are over.
+
+    An alert that opened during this invocation is skipped, because it may be newer than the
+    observation. Nothing is resolved while a service is missing.
+    """
+    observation = context.observation
+    began = context.invocation.began
+    opened_at = {alert.event: alert.since for alert in context.troubles if alert.since < began}
     actions: list[Action] = []
     for kind in () if observation.missing else kinds:
-        if kind.event in since and _IS_OVER[kind](known):
-            if kind is alerts.OUTAGE:  # the next one must not wait for its reminder
+        if kind.event in opened_at and _IS_RESOLVED[kind](context):
+            if kind is alerts.OUTAGE:  # so that the next outage is reported immediately
                 actions.append(Rewrite(Journal.OUTAGES, ()))
             actions.append(
-                ResolveAlert(kind, since[kind.event], what_to_do(observation, known.limits))
+                ResolveAlert(kind, opened_at[kind.event], what_to_do(observation, context.limits))
             )
     return actions

@@ -1,4 +1,7 @@
-"""Watches over the daily snapshot, which another function saves."""
+"""Monitors the daily snapshot, which another Lambda function saves.
+
+A *series* is a run of daily snapshots of the same cluster data, used for retention.
+"""
 
 from __future__ import annotations
 
@@ -13,29 +16,33 @@ from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import SnapshotMissing
 
 
-def end_series(known: LoopContext) -> DutyResult | None:
-    """Store that the cluster was emptied or restored. Once its log has grown, nobody can tell."""
-    if not (known.limits.saves_daily and (last := known.backup).series):
+def end_series(context: LoopContext) -> DutyResult | None:
+    """End the snapshot series if the cluster was emptied or restored. That must be stored now,
+    because it can't be detected once the cluster's log has grown again."""
+    if not (context.limits.saves_daily and (backup := context.backup).series):
         return None
-    may_be_newer = last.at >= known.invocation.began  # than our observation
-    if may_be_newer or not has_ended(last, known.observation.facts, known.identity or Identity()):
+    may_postdate_observation = backup.at >= context.invocation.began
+    if may_postdate_observation or not has_ended(
+        backup, context.observation.facts, context.identity or Identity()
+    ):
         return None
-    return DutyResult(known, [Append(Journal.BACKUP, replace(last, series=""), may_fail=True)])
+    return DutyResult(context, [Append(Journal.BACKUP, replace(backup, series=""), may_fail=True)])
 
 
-def is_missing(known: LoopContext) -> bool:
-    """Whether this cluster should have a snapshot of the last day, and has none."""
-    return known.limits.saves_daily and is_overdue(known.backup, known.now)
+def is_missing(context: LoopContext) -> bool:
+    """Whether daily snapshots are enabled, and the next one is overdue."""
+    return context.limits.saves_daily and is_overdue(context.backup, context.now)
 
 
-def report_missing(known: LoopContext) -> DutyResult | None:
-    """Report a snapshot that is still missing after another try."""
-    told = known.reported_backups if known.limits.saves_daily else ()
-    if not is_missing(known):
-        return DutyResult(known, [Rewrite(Journal.NO_BACKUP, ())]) if told else None
-    if (alert := next_alert(told, DAILY, known.now)) is None:
+def report_missing(context: LoopContext) -> DutyResult | None:
+    """Alert on a snapshot that's still missing after another attempt. Once a snapshot exists, clear
+    the record of sent alerts."""
+    sent_alerts = context.reported_backups if context.limits.saves_daily else ()
+    if not is_missing(context):
+        return DutyResult(context, [Rewrite(Journal.NO_BACKUP, ())]) if sent_alerts else None
+    if (alert := next_alert(sent_alerts, DAILY, context.now)) is None:
         return None
-    store = Rewrite(Journal.NO_BACKUP, (alert,))
-    if not alert.times:
-        return DutyResult(known, [store])
-    return DutyResult(known, [SnapshotMissing(why_overdue(known.backup)), store])
+    store_alert = Rewrite(Journal.NO_BACKUP, (alert,))
+    if not alert.times:  # first noticed now, so allow time for another attempt
+        return DutyResult(context, [store_alert])
+    return DutyResult(context, [SnapshotMissing(why_overdue(context.backup)), store_alert])

@@ -1,4 +1,8 @@
-"""The duties of an execution that follows a deployment or its rollback."""
+"""The duties of an execution that follows a deployment or its rollback.
+
+Each Lambda invocation runs the duties in *rounds*, one per observation. Once a round has acted,
+``context.next_round_seconds`` is set. "The table" is the guard's DynamoDB table.
+"""
 
 from __future__ import annotations
 
@@ -28,147 +32,169 @@ from quorumshift.guard.model.moves import Decision
 from quorumshift.guard.model.poll_state import WAIT, PollState
 from quorumshift.guard.model.record import RecordStatus
 
-_MOST_EARLY = 60
-"""How many polls of an execution may end before their time."""
+_MAX_EARLY_RETURNS = 60
+"""How many of an execution's invocations may return early to show progress."""
 
 
-def store_snapshot(known: LoopContext) -> DutyResult | None:
-    """Store what ``SaveSnapshotAgain`` has found. Its own function may not write the table."""
-    cache = known.poll.cache
-    snapshot = known.invocation.snapshot
-    if not (cache and snapshot) or snapshots.is_outdated(snapshot, known.poll):
+def store_snapshot(context: LoopContext) -> DutyResult | None:
+    """Store the result of retrying a required snapshot, if it's new. The ``SaveSnapshotAgain``
+    state's own Lambda function isn't allowed to write to the table."""
+    cache = context.poll.cache
+    snapshot = context.invocation.snapshot
+    if not (cache and snapshot) or snapshots.is_outdated(snapshot, context.poll):
         return None
     if cache.record.lacks_snapshot in ("", snapshot.error):
         return None
-    return DutyResult(known, change=SnapshotTried(cache.record.id, snapshot.error))
+    return DutyResult(context, change=SnapshotTried(cache.record.id, snapshot.error))
 
 
-def outdate_snapshot(known: LoopContext) -> DutyResult | None:
-    """Ask for a new snapshot if the first node waits for people or a freeze, which may take
-    hours."""
-    poll = known.poll
-    snapshot = known.invocation.snapshot
+def outdate_snapshot(context: LoopContext) -> DutyResult | None:
+    """Mark the snapshot as outdated if the first replacement is waiting for a person or a freeze.
+    That can take hours, so a new snapshot is needed afterwards."""
+    poll = context.poll
+    snapshot = context.invocation.snapshot
     if not (snapshot and snapshot.at) or snapshot.error or snapshots.is_outdated(snapshot, poll):
         return None
     if not row_of(poll.rule).until_deadline or snapshots.has_begun(poll):
         return None
     poll = replace(poll, memory=replace(poll.memory, outdated_snapshot=snapshot.at))
-    return DutyResult(replace(known, poll=poll), change=SnapshotOutdated(poll.deployment.id))
+    return DutyResult(replace(context, poll=poll), change=SnapshotOutdated(poll.deployment.id))
 
 
-def obey_older_stop(known: LoopContext) -> DutyResult | None:
-    """Roll the deployment back if a command of an older release has stopped it. To ECS that stop is
-    a deployment which supersedes ours. It is looked for in the first round alone."""
-    cache = known.poll.cache
-    if not cache or known.poll.at != known.invocation.first.at:
+def obey_older_stop(context: LoopContext) -> DutyResult | None:
+    """Roll the deployment back if an older release's CLI has stopped it. In ECS, such a stop just
+    looks like a deployment that supersedes this one. Only an invocation's first round checks."""
+    cache = context.poll.cache
+    if not cache or context.poll.at != context.invocation.first.at:
         return None
     if (
         cache.record.leftover_deployment_ids
         and cache.record.status is RecordStatus.RUNNING
-        and known.older_stop
+        and context.older_stop
     ):
-        return DutyResult(known, change=Stopped(cache.record.id))
+        return DutyResult(context, change=Stopped(cache.record.id))
     return None
 
 
-def decide_and_save(known: LoopContext) -> DutyResult:
-    """Make this round's decision about the nodes, and save its state. If it would do more than wait
-    on tasks from the cache, read them first. Before a node is given up, a table that has failed is
-    asked once more: the operator may have paused the deployment."""
-    polled = known.polled
+def decide_and_save(context: LoopContext) -> DutyResult:
+    """Make this round's decision about the nodes, and save the resulting state.
+
+    Cached tasks only justify waiting, so any other decision is made again with a fresh task list.
+    Before a node's replacement begins, an unavailable table is also tried once more, because the
+    operator may have paused the deployment.
+    """
+    polled = context.polled
     observation = polled.observation
-    last = replace(known.poll, cache=polled.cache)
-    decision = decide(observation, last, known.limits)
+    previous_poll = replace(context.poll, cache=polled.cache)
+    decision = decide(observation, previous_poll, context.limits)
     poll = in_names(decision.poll, observation)
-    can_catch_up = polled.cache.unsaved and polled.stored is not None
-    needs_tasks = not polled.is_thorough and (can_catch_up or not decision.only_waits(observation))
+    can_save_pending_changes = polled.cache.unsaved and polled.stored is not None
+    needs_tasks = not polled.is_thorough and (
+        can_save_pending_changes or not decision.only_waits(observation)
+    )
     needs_table = (
-        polled.stored is None and not known.must_ask_table and _begins_node(decision, known)
+        polled.stored is None
+        and not context.must_ask_table
+        and _begins_replacement(decision, context)
     )
     if needs_tasks or needs_table:
-        last = replace(last, checks=poll.checks, cluster=poll.cluster)
-        known = replace(known, poll=last, must_be_thorough=True, must_ask_table=needs_table)
-        return DutyResult(known.without(LoopContext.polled), then=LoopControl.SAME_DUTY)
-    known = replace(known, poll=last, decision=replace(decision, poll=poll))
-    return DutyResult(known, change=Save(decision.state, over=polled.stored))
+        previous_poll = replace(previous_poll, checks=poll.checks, cluster=poll.cluster)
+        context = replace(
+            context, poll=previous_poll, must_be_thorough=True, must_ask_table=needs_table
+        )
+        return DutyResult(context.without(LoopContext.polled), then=LoopControl.SAME_DUTY)
+    context = replace(context, poll=previous_poll, decision=replace(decision, poll=poll))
+    return DutyResult(context, change=Save(decision.state, over=polled.stored))
 
 
-def _begins_node(decision: Decision, known: LoopContext) -> bool:
-    """Whether the step begins the replacement of a node, which a pause would hold. The later steps
-    of a swap must not wait, because its new voter has no lock yet."""
+def _begins_replacement(decision: Decision, context: LoopContext) -> bool:
+    """Whether the step begins a node's replacement, which a pause would block. The later steps of a
+    replacement must not wait, because the new voter has no lock yet."""
     step = decision.move.step
-    if not step or decision.move.shared or known.polled.cache.record.rolls_back:
+    if not step or decision.move.shared or context.polled.cache.record.rolls_back:
         return False
     if step.kind is StepKind.RELEASE:
         return any(due.address == step.address for due in decision.move.due)
-    return step.kind is (StepKind.REMOVE if known.limits.votes_by_itself else StepKind.ADMIT)
+    return step.kind is (StepKind.REMOVE if context.limits.votes_by_itself else StepKind.ADMIT)
 
 
-def adopt_decision(known: LoopContext) -> DutyResult:
-    """Go on with the decision, unless it ends the polls or another actor has saved first."""
-    if not (saved := known.applied):
-        poll = replace(known.poll, assessment=WAIT)
+def adopt_decision(context: LoopContext) -> DutyResult:
+    """Make the saved decision and its observation available to the remaining duties.
+
+    Skip to the last duty if the decision ends the polling, or if another actor saved first and it
+    must be made again. If the write failed, stop using the table for a while.
+    """
+    if not (applied := context.applied):
+        poll = replace(context.poll, assessment=WAIT)
         return DutyResult(
-            replace(known, poll=poll, next_round_seconds=pacing.SOON), then=LoopControl.LAST_DUTY
+            replace(context, poll=poll, next_round_seconds=pacing.SOON), then=LoopControl.LAST_DUTY
         )
-    polled = known.polled
+    polled = context.polled
     cache = polled.cache
-    if polled.stored or known.decision.state != polled.state:
-        cache = saved.kept_in(cache)
-    if polled.stored and saved.unsaved:
-        cache = pacing.without_table(cache, known.now)
-    known = replace(known, poll=replace(known.decision.poll, cache=cache))
-    known = known.with_input(LoopContext.observation, polled.observation)
-    known = known.with_input(LoopContext.identity, cache.identity)
+    if polled.stored or context.decision.state != polled.state:
+        cache = applied.kept_in(cache)
+    if polled.stored and applied.unsaved:
+        cache = pacing.without_table(cache, context.now)
+    context = replace(context, poll=replace(context.decision.poll, cache=cache))
+    context = context.with_input(LoopContext.observation, polled.observation)
+    context = context.with_input(LoopContext.identity, cache.identity)
     return DutyResult(
-        known,
-        then=LoopControl.NEXT_DUTY if known.poll.assessment == WAIT else LoopControl.LAST_DUTY,
+        context,
+        then=LoopControl.NEXT_DUTY if context.poll.assessment == WAIT else LoopControl.LAST_DUTY,
     )
 
 
-def roll_back_stragglers(known: LoopContext) -> DutyResult | None:
-    """Send back the services that have got the bad version since the rollback began."""
-    if not known.decision.starts_rollback:
+def roll_back_stragglers(context: LoopContext) -> DutyResult | None:
+    """Roll back the services that have received the bad version since the rollback began."""
+    if not context.decision.starts_rollback:
         return None
-    return DutyResult(known, change=Straggling(known.poll.deployment.id))
+    return DutyResult(context, change=Straggling(context.poll.deployment.id))
 
 
-def unpin_services(known: LoopContext) -> DutyResult | None:
-    """Deploy the team's tags to each service that asks for them, and record each deployment."""
-    if deployed := known.notes.deployed:
-        known = known.with_notes(replace(known.notes, deployed={}))
+def unpin_services(context: LoopContext) -> DutyResult | None:
+    """Redeploy the team's image tags to services that a rollback had pinned to digests.
+
+    The duty repeats until none is left. It alternates between deploying one service and recording
+    that deployment, which the executor puts in ``notes.deployed``.
+    """
+    if deployed := context.notes.deployed:
+        context = context.with_notes(replace(context.notes, deployed={}))
         return DutyResult(
-            known, change=Updated(known.poll.deployment.id, deployed), then=LoopControl.SAME_DUTY
+            context,
+            change=Updated(context.poll.deployment.id, deployed),
+            then=LoopControl.SAME_DUTY,
         )
-    if not known.decision.unpins:
+    if not context.decision.unpins:
         return None
-    name, *others = known.decision.unpins
-    service = next(service for service in known.observation.services if service.name == name)
+    name, *others = context.decision.unpins
+    service = next(service for service in context.observation.services if service.name == name)
     deploy = Deploy(
-        RegisterUnpinned(service.primary.revision), node=name, why=known.decision.move.reason
+        RegisterUnpinned(service.primary.revision), node=name, why=context.decision.move.reason
     )
-    known = replace(known, decision=replace(known.decision, unpins=tuple(others)))
-    return DutyResult(known, [deploy], then=LoopControl.SAME_DUTY)
+    context = replace(context, decision=replace(context.decision, unpins=tuple(others)))
+    return DutyResult(context, [deploy], then=LoopControl.SAME_DUTY)
 
 
-def check_new_node(known: LoopContext) -> DutyResult | None:
+def check_new_node(context: LoopContext) -> DutyResult | None:
     """Note that a new node has joined, and run the team's checks on it unless they are skipped."""
-    node = known.decision.check
-    record = known.decision.state.record
-    if not (node and record) or known.next_round_seconds is not None:
+    node = context.decision.check
+    record = context.decision.state.record
+    if not (node and record) or context.next_round_seconds is not None:
         return None
-    poll = known.poll
+    poll = context.poll
     label = poll.labels[node.address]
-    joined = "is ready" if known.observation.facts.observation.declared else "is now a voter"
-    task = label.node if label.node == label.task else f"{label.node}/{label.task}"
-    passed = HookResult(task, True, f"{label.node} {joined}.")
-    memory = replace(poll.memory, checked=(*poll.memory.checked, str(node.task)))
-    notes = replace(known.notes, unstored_check=passed)
-    known = replace(known, poll=replace(poll, memory=memory), notes=notes, next_round_seconds=0)
-    if Rule.CHECKS in record.skips or not known.limits.has_checks:
-        return DutyResult(known)
+    joined = "is ready" if context.observation.facts.observation.declared else "is now a voter"
+    check_name = label.node if label.node == label.task else f"{label.node}/{label.task}"
+    passed = HookResult(check_name, True, f"{label.node} {joined}.")
+    history = replace(poll.memory, checked=(*poll.memory.checked, str(node.task)))
+    notes = replace(context.notes, unstored_check=passed)
+    context = replace(
+        context, poll=replace(poll, memory=history), notes=notes, next_round_seconds=0
+    )
+    if Rule.CHECKS in record.skips or not context.limits.has_checks:
+        return DutyResult(context)
     return DutyResult(
-        known,
+        context,
         [
             CheckNode(
                 node.address,
@@ -181,52 +207,58 @@ def check_new_node(known: LoopContext) -> DutyResult | None:
     )
 
 
-def store_check(known: LoopContext) -> DutyResult | None:
-    """Add the result of that check to the poll, and to the table as far as it answers."""
-    if not (result := known.notes.unstored_check):
+def store_check(context: LoopContext) -> DutyResult | None:
+    """Add a new node's check result to the poll state, and to the table if that's available."""
+    if not (result := context.notes.unstored_check):
         return None
-    poll = replace(known.poll, checks=(*known.poll.checks, result))
-    known = replace(known, poll=poll, notes=replace(known.notes, unstored_check=None))
+    poll = replace(context.poll, checks=(*context.poll.checks, result))
+    context = replace(context, poll=poll, notes=replace(context.notes, unstored_check=None))
     return DutyResult(
-        known,
-        [AddEvidence(poll.deployment.id, result, may_fail=True)] if table_answers(known) else [],
+        context,
+        [AddEvidence(poll.deployment.id, result, may_fail=True)] if table_answers(context) else [],
     )
 
 
-def poll_again_or_return(known: LoopContext) -> DutyResult:
-    """Return when the deployment has ended, the time is up, a snapshot is due, or the views have
-    news to show."""
-    poll = known.poll
-    invocation = known.invocation
-    if poll.assessment != WAIT or known.now >= invocation.began + invocation.seconds:
-        return DutyResult(known, then=LoopControl.RETURN)
+def poll_again_or_return(context: LoopContext) -> DutyResult:
+    """Sleep and start another round, or return to Step Functions. Return if the deployment has
+    ended, the invocation's time is up, a snapshot is due, or there's progress for the CLI to show.
+    """
+    poll = context.poll
+    invocation = context.invocation
+    if poll.assessment != WAIT or context.now >= invocation.began + invocation.seconds:
+        return DutyResult(context, then=LoopControl.RETURN)
     if snapshots.is_due(poll, invocation.snapshot) and poll.rule is not invocation.first.rule:
-        return DutyResult(known, then=LoopControl.RETURN)
-    pause = pacing.next_pause(known)
+        return DutyResult(context, then=LoopControl.RETURN)
+    pause = pacing.next_pause(context)
     # If the execution were stopped now, no next poll would remove the released member.
     has_released = bool(poll.steps) and poll.steps[-1].kind is StepKind.RELEASE
-    may_return = pause and not (has_released and known.limits.managed) and poll.early < _MOST_EARLY
-    if may_return and _progress(poll) != _progress(invocation.first):
+    may_return = (
+        pause and not (has_released and context.limits.managed) and poll.early < _MAX_EARLY_RETURNS
+    )
+    if may_return and _get_visible_progress(poll) != _get_visible_progress(invocation.first):
         return DutyResult(
-            replace(known, poll=replace(poll, early=poll.early + 1)), then=LoopControl.RETURN
+            replace(context, poll=replace(poll, early=poll.early + 1)), then=LoopControl.RETURN
         )
-    return DutyResult(known, sleep=pause, then=LoopControl.NEXT_ROUND)
+    return DutyResult(context, sleep=pause, then=LoopControl.NEXT_ROUND)
 
 
-def _progress(poll: PollState) -> tuple[object, ...]:
-    """Return the parts of a poll whose change is news."""
+def _get_visible_progress(poll: PollState) -> tuple[object, ...]:
+    """Return the fields of a poll whose changes users should see promptly."""
     return poll.memory.left, poll.checks, poll.phase, poll.outage, poll.unblock
 
 
-def after_error(known: LoopContext, error: Exception) -> LoopContext | None:
-    """Return the knowledge after a round that has failed, whose time counts against no node. One
-    refusal of AWS may pass, as after a change in IAM. A second one in a row does not."""
-    poll = known.poll
+def after_error(context: LoopContext, error: Exception) -> LoopContext | None:
+    """Return the context to continue with after a failed round, or ``None`` to raise the error.
+
+    The lost time doesn't count against any node. A non-transient AWS error is tolerated, as can
+    happen just after an IAM change, unless the previous round failed too.
+    """
+    poll = context.poll
     if poll.aws_error and not isinstance(error, Transient):
         return None
-    waited = int(known.now - poll.memory.began)
-    poll = poll.with_more_time(known.now - poll.at)
-    poll = replace(poll, at=known.now, waited=waited, aws_error=str(error))
-    poll = replace(poll, assessment=assess_deployment(poll, known.policy))
-    notes = replace(known.notes, unstored_check=None)
-    return replace(known, poll=poll, notes=notes, next_round_seconds=pacing.IDLE)
+    waited = int(context.now - poll.memory.began)
+    poll = poll.with_more_time(context.now - poll.at)
+    poll = replace(poll, at=context.now, waited=waited, aws_error=str(error))
+    poll = replace(poll, assessment=assess_deployment(poll, context.policy))
+    notes = replace(context.notes, unstored_check=None)
+    return replace(context, poll=poll, notes=notes, next_round_seconds=pacing.IDLE)

@@ -1,7 +1,9 @@
-"""The duties of a guard that only observes. They send messages, and write to its own table.
+"""The duties in observe-only mode, which only send messages and write to the guard's own table.
 
-An event or the schedule finds that something has changed, and starts an execution of the repair
-loop's state machine. Only that one counts and reports, so no two functions write at once.
+When an event or a scheduled run finds a change, it starts an execution of the repair loop's state
+machine. Only that execution counts and reports, so no two functions write at once. Its stored state
+is ``context.sightings``, whose ``tally`` has the statistics of any deployment in progress.
+``context.troubles`` lists the open alerts.
 
 In observe-only mode, the guard polls a three-node cluster about once a second during a deployment,
 and every ten minutes otherwise. Fast polling starts with the first ECS event, and the guard
@@ -41,66 +43,72 @@ from quorumshift.guard.model.observe_only_state import Condition, ObserveOnlySta
 from quorumshift.guard.model.services import primaries
 from quorumshift.guard.model.state import GuardState
 
-_SECONDS_A_SERVICE = 0.4
-"""Between two observations of a deployment. That takes a quarter of the account's listings."""
-_TROUBLE_SECONDS = 15
-"""Between two observations of a trouble."""
-_MOST_POLLS = 1500
-"""Of one execution, whose history is limited. Its end is an event, which starts the next."""
+_POLL_SECONDS_PER_SERVICE = 0.4
+"""The polling interval during a deployment. It uses a quarter of the account's listing quota."""
+_UNHEALTHY_POLL_SECONDS = 15
+_MAX_POLLS = 1500
+"""Keeps an execution within its history limit. Its end is an event, which starts the next one."""
 
 
-def _remembered(known: LoopContext) -> ObserveOnlyState:
-    """Return what was seen last. If it has guarded since, it goes on from the good version."""
-    seen = known.sightings or ObserveOnlyState(Condition.WELL, Condition.WELL)
-    good = tuple(version.deployment for version in known.stored.good.values())
-    if good and all(good):
-        return replace(seen, deployments=good, outdated=0, tally=None)
-    return known.sightings or replace(seen, deployments=primaries(known.observation.services))
+def _get_previous_state(context: LoopContext) -> ObserveOnlyState:
+    """Return the state to compare the next observation with.
+
+    A stored good version means that the guard has protected the cluster since it last observed, so
+    that version's deployments are the baseline. With nothing stored, the current deployments are.
+    """
+    state = context.sightings or ObserveOnlyState(Condition.WELL, Condition.WELL)
+    good_ids = tuple(version.deployment for version in context.stored.good.values())
+    if good_ids and all(good_ids):
+        return replace(state, deployments=good_ids, outdated=0, tally=None)
+    return context.sightings or replace(state, deployments=primaries(context.observation.services))
 
 
-def _storing(known: LoopContext, seen: ObserveOnlyState, *messages: Action) -> DutyResult:
-    """Return the plan that sends, and then stores. So a message that fails is sent again."""
-    actions = [*messages, Append(Journal.SIGHTINGS, seen)]
-    return DutyResult(known.with_input(LoopContext.sightings, seen), actions)
+def _send_and_store(context: LoopContext, state: ObserveOnlyState, *messages: Action) -> DutyResult:
+    """Send the messages and then store the state, in that order so that a failed message is
+    retried."""
+    actions = [*messages, Append(Journal.SIGHTINGS, state)]
+    return DutyResult(context.with_input(LoopContext.sightings, state), actions)
 
 
-def forget_identity(known: LoopContext) -> DutyResult | None:
-    """Forget which cluster was guarded. The team may rebuild it now without telling us."""
-    if not (known.identity and known.identity.members):
+def forget_identity(context: LoopContext) -> DutyResult | None:
+    """Clear the stored cluster identity, because the team may rebuild an unguarded cluster without
+    telling quorumshift."""
+    if not (context.identity and context.identity.members):
         return None
-    return DutyResult(known, [Append(Journal.IDENTITY, Identity())])
+    return DutyResult(context, [Append(Journal.IDENTITY, Identity())])
 
 
-def start_observing(known: LoopContext) -> DutyResult | None:
-    """Start the execution that observes closely, if it has work."""
-    if known.last_repair.running:
+def start_observing(context: LoopContext) -> DutyResult | None:
+    """Start the fast-polling execution if a deployment is in progress or a health message may be
+    due. The very first run stores a baseline before it checks."""
+    if context.last_repair.running:
         return None
-    seen = _remembered(known)
-    if known.sightings is None:
-        return replace(_storing(known, seen), then=LoopControl.SAME_DUTY)
-    condition = observe_only_summary.sample_of(known.observation, known.limits).condition
-    if observe_only_summary.tally_after(seen, known.observation, known.limits):
+    state = _get_previous_state(context)
+    if context.sightings is None:
+        return replace(_send_and_store(context, state), then=LoopControl.SAME_DUTY)
+    condition = observe_only_summary.sample_of(context.observation, context.limits).condition
+    if observe_only_summary.tally_after(state, context.observation, context.limits):
         why = "An ECS deployment is in progress."
-    elif _needs_message(seen, condition, known.now):
+    elif _needs_message(state, condition, context.now):
         why = "Checking whether to send a cluster health notification."
     else:
         return None
     return DutyResult(
-        known, [StartExecution(Machine.REPAIR, known.last_repair.name, "observe", why=why)]
+        context, [StartExecution(Machine.REPAIR, context.last_repair.name, "observe", why=why)]
     )
 
 
-def _needs_message(seen: ObserveOnlyState, condition: Condition, now: float) -> bool:
+def _needs_message(state: ObserveOnlyState, condition: Condition, now: float) -> bool:
     """Whether the condition differs from the one last reported, or a reminder is due."""
-    is_due = now - seen.reported_at >= reminders.interval(seen.times)
-    return condition is not seen.reported or (is_due and condition is not Condition.WELL)
+    is_due = now - state.reported_at >= reminders.interval(state.times)
+    return condition is not state.reported or (is_due and condition is not Condition.WELL)
 
 
-def report_due_nodes(known: LoopContext) -> DutyResult | None:
+def report_due_nodes(context: LoopContext) -> DutyResult | None:
     """Report the nodes that AWS is going to stop."""
-    if not known.invocation.maintains or known.observation.missing:
+    if not context.invocation.maintains or context.observation.missing:
         return None
-    plan, _ = known.maintenance
+    plan, _ = context.maintenance
     if not plan.nodes:
         return None
     why = (
@@ -109,122 +117,131 @@ def report_due_nodes(known: LoopContext) -> DutyResult | None:
     )
     plan = replace(plan, rule=Rule.DISABLED, why=why)
     message = NodesDue(f"{due_text(plan.nodes)} {why}", once=plan.cause_to_report())
-    return DutyResult(known, [message, Append(Journal.DUE, plan)])
+    return DutyResult(context, [message, Append(Journal.DUE, plan)])
 
 
-def count_observation(known: LoopContext) -> DutyResult:
-    """Add an observation to what was seen. An unguarded deployment outdates the good version of an
-    earlier time as a guard, so that is forgotten: a later guard must not roll back to it."""
-    if known.stored.has_open_deployment and known.running_deploy.running:
-        return DutyResult(
-            known, then=LoopControl.RETURN
-        )  # the stack is being changed, and a guard has it
-    observation = known.observation
-    seen = _remembered(known)
-    condition = observe_only_summary.sample_of(observation, known.limits).condition
-    seen = replace(
-        seen,
+def count_observation(context: LoopContext) -> DutyResult:
+    """Add the current observation to the stored observe-only state.
+
+    An unguarded deployment makes any stored good version obsolete. The guard's state is then reset,
+    so that it can't roll back to that version once protection is turned on again.
+    """
+    if context.stored.has_open_deployment and context.running_deploy.running:
+        # The stack is switching modes, and a guarding execution is following the deployment.
+        return DutyResult(context, then=LoopControl.RETURN)
+    observation = context.observation
+    state = _get_previous_state(context)
+    condition = observe_only_summary.sample_of(observation, context.limits).condition
+    state = replace(
+        state,
         deployments=primaries(observation.services),
         outdated=observe_only_summary.count_outdated(observation),
-        tally=observe_only_summary.tally_after(seen, observation, known.limits),
+        tally=observe_only_summary.tally_after(state, observation, context.limits),
         condition=condition,
-        since=seen.since if condition is seen.condition else observation.at,
+        since=state.since if condition is state.condition else observation.at,
     )
-    forget = Save(GuardState(), over=known.stored) if seen.tally and known.stored.good else None
-    return replace(_storing(known, seen), change=forget)
+    reset = Save(GuardState(), over=context.stored) if state.tally and context.stored.good else None
+    return replace(_send_and_store(context, state), change=reset)
 
 
-def report_condition(known: LoopContext) -> DutyResult | None:
-    """Report a lost quorum or a sick node once it has lasted, and its end. That one node is out
-    during a deployment is no news, unless its new tasks fail."""
-    seen = known.sightings
+def report_condition(context: LoopContext) -> DutyResult | None:
+    """Report a lost quorum, an unhealthy node or a recovery, once it has lasted long enough. A node
+    is expected to be down during a deployment, so that's only reported if the deployment is
+    failing."""
+    state = context.sightings
     if (
-        seen is None
-        or known.observation.at - seen.since < observe_only_summary.LASTING_SECONDS[seen.condition]
+        state is None
+        or context.observation.at - state.since
+        < observe_only_summary.LASTING_SECONDS[state.condition]
     ):
         return None
-    is_same = seen.condition is seen.reported
-    is_deploying = seen.tally and not observe_only_summary.is_failing(seen.tally)
-    is_usual = is_deploying and (seen.reported, seen.condition) == (Condition.WELL, Condition.SICK)
-    if is_usual or not _needs_message(seen, seen.condition, known.now):
+    is_reminder = state.condition is state.reported
+    is_deploying = state.tally and not observe_only_summary.is_failing(state.tally)
+    is_expected = is_deploying and (state.reported, state.condition) == (
+        Condition.WELL,
+        Condition.SICK,
+    )
+    if is_expected or not _needs_message(state, state.condition, context.now):
         return None
-    times = seen.times + 1 if is_same else 1
-    seen = replace(seen, reported=seen.condition, reported_at=known.now, times=times)
-    return _storing(known, seen, *_condition_messages(known))
+    times = state.times + 1 if is_reminder else 1
+    state = replace(state, reported=state.condition, reported_at=context.now, times=times)
+    return _send_and_store(context, state, *_plan_condition_messages(context))
 
 
-def _condition_messages(known: LoopContext) -> list[Action]:
-    """Return the messages that a guard would send too. If it begins to guard while a node is sick,
-    the journal of the health makes it report the end."""
-    facts = known.observation.facts
-    sample = observe_only_summary.sample_of(known.observation, known.limits)
+def _plan_condition_messages(context: LoopContext) -> list[Action]:
+    """Return the same health messages that the guard would send in normal mode. An unhealthy node
+    is also noted in the health journal, so that its recovery is reported even if the mode changes.
+    """
+    analysis = context.observation.facts
+    sample = observe_only_summary.sample_of(context.observation, context.limits)
     if sample.condition is Condition.WELL:
-        return _all_clears(known, (alerts.OUTAGE, alerts.UNHEALTHY))
-    text = observe_only_summary.condition_text(sample, known.observation)
+        return _plan_resolutions(context, (alerts.OUTAGE, alerts.UNHEALTHY))
+    text = observe_only_summary.condition_text(sample, context.observation)
     advice = observe_only_summary.advice_for(sample)
     if sample.condition is Condition.OUTAGE:
         return [NodesDown(f"{text} Next: {advice}.", leaderless=sample.quorum is False)]
-    can_wait = (known.observation.tolerance or 0) > 0 and not alarms(facts.observation)
+    can_wait = (context.observation.tolerance or 0) > 0 and not alarms(analysis.observation)
     return [
-        *_all_clears(known, (alerts.OUTAGE,)),
+        *_plan_resolutions(context, (alerts.OUTAGE,)),
         HealthChanged(text, advice, is_well=False, can_wait=can_wait),
-        Append(Journal.HEALTH, Reported(told=len(facts.health.healthy), told_at=known.now)),
+        Append(Journal.HEALTH, Reported(told=len(analysis.health.healthy), told_at=context.now)),
     ]
 
 
-def _all_clears(known: LoopContext, kinds: Collection[alerts.AlertKind]) -> list[Action]:
-    """Return the all-clear of each of these troubles that is open. The journal of the health keeps
-    a later guard from repeating it."""
-    since = {trouble.event: trouble.since for trouble in known.troubles}
+def _plan_resolutions(context: LoopContext, kinds: Collection[alerts.AlertKind]) -> list[Action]:
+    """Return the actions that resolve any open alerts of these kinds. Resetting the health journal
+    keeps the guard from reporting the recovery again if the mode changes."""
+    opened_at = {alert.event: alert.since for alert in context.troubles}
     actions: list[Action] = [
-        ResolveAlert(kind, since[kind.event]) for kind in kinds if kind.event in since
+        ResolveAlert(kind, opened_at[kind.event]) for kind in kinds if kind.event in opened_at
     ]
     if alerts.UNHEALTHY in kinds:
         actions.append(Append(Journal.HEALTH, Reported()))
     return actions
 
 
-def report_other_ends(known: LoopContext) -> DutyResult | None:
-    """End the other troubles, each by its own cause. A hold and an unlock have ended with the
-    guarding, and a failure of our own with this observation."""
-    if not known.troubles:
+def report_other_ends(context: LoopContext) -> DutyResult | None:
+    """Resolve the open alerts whose causes have gone. Holds and unlocks don't exist in observe-only
+    mode, and this observation shows that the guard itself works, so those are always resolved."""
+    if not context.troubles:
         return None
-    condition = observe_only_summary.sample_of(known.observation, known.limits).condition
-    over = [alerts.NOT_GUARDED, alerts.HELD, alerts.UNLOCKED]
+    condition = observe_only_summary.sample_of(context.observation, context.limits).condition
+    resolved = [alerts.NOT_GUARDED, alerts.HELD, alerts.UNLOCKED]
     if not (
-        condition is Condition.OUTAGE or known.observation.missing or known.maintenance[0].nodes
+        condition is Condition.OUTAGE or context.observation.missing or context.maintenance[0].nodes
     ):
-        over.append(alerts.NODES_DUE)
-    if not is_missing(known):
-        over.append(alerts.NO_SNAPSHOT)
-    if condition is Condition.WELL and not known.running_repair.running:
-        over += [alerts.OUTAGE, alerts.UNHEALTHY, alerts.FAILED_LATE]
-    return DutyResult(known, _all_clears(known, over))
+        resolved.append(alerts.NODES_DUE)
+    if not is_missing(context):
+        resolved.append(alerts.NO_SNAPSHOT)
+    if condition is Condition.WELL and not context.running_repair.running:
+        resolved += [alerts.OUTAGE, alerts.UNHEALTHY, alerts.FAILED_LATE]
+    return DutyResult(context, _plan_resolutions(context, resolved))
 
 
-def report_deployment(known: LoopContext) -> DutyResult | None:
-    """Say what a deployment has done to the cluster, once it is over."""
-    seen = known.sightings
-    if not (seen and seen.tally and observe_only_summary.is_over(seen.tally, known.limits)):
+def report_deployment(context: LoopContext) -> DutyResult | None:
+    """Report how a deployment affected the cluster, once it's over."""
+    state = context.sightings
+    if not (state and state.tally and observe_only_summary.is_over(state.tally, context.limits)):
         return None
-    text = observe_only_summary.report_of(seen.tally, known.observation, known.limits)
-    lost_quorum = observe_only_summary.has_lost_quorum(seen.tally, known.observation)
-    message = DeploymentSeen(text, lost_quorum, observe_only_summary.advice_for(seen.tally.last))
-    return _storing(known, replace(seen, tally=None, report=text), message)
+    text = observe_only_summary.report_of(state.tally, context.observation, context.limits)
+    lost_quorum = observe_only_summary.has_lost_quorum(state.tally, context.observation)
+    message = DeploymentSeen(text, lost_quorum, observe_only_summary.advice_for(state.tally.last))
+    return _send_and_store(context, replace(state, tally=None, report=text), message)
 
 
-def observe_again_or_return(known: LoopContext) -> DutyResult | None:
-    """Observe a deployment closely, and a trouble until its first reminder. After that the schedule
-    is enough."""
-    seen = known.sightings
-    if seen is None or known.invocation.polls >= _MOST_POLLS:
+def observe_again_or_return(context: LoopContext) -> DutyResult | None:
+    """Keep polling during a deployment, and during a health problem until its first reminder.
+    Otherwise return ``None``, which ends the execution and leaves the rest to the scheduled runs.
+    """
+    state = context.sightings
+    if state is None or context.invocation.polls >= _MAX_POLLS:
         return None
-    if seen.tally and known.now < known.invocation.began + known.invocation.seconds:
-        pause = max(1.0, known.limits.services * _SECONDS_A_SERVICE)
-        return DutyResult(known, sleep=pause, then=LoopControl.NEXT_ROUND)
-    is_fresh = seen.reported is not Condition.WELL and seen.times == 1
-    is_unsaid = _needs_message(seen, seen.condition, known.now)
-    if not (seen.tally or is_fresh or is_unsaid):
+    if state.tally and context.now < context.invocation.began + context.invocation.seconds:
+        pause = max(1.0, context.limits.services * _POLL_SECONDS_PER_SERVICE)
+        return DutyResult(context, sleep=pause, then=LoopControl.NEXT_ROUND)
+    awaits_first_reminder = state.reported is not Condition.WELL and state.times == 1
+    needs_message = _needs_message(state, state.condition, context.now)
+    if not (state.tally or awaits_first_reminder or needs_message):
         return None
-    next_poll = 0 if seen.tally else _TROUBLE_SECONDS
-    return DutyResult(known.with_notes(replace(known.notes, next_poll=next_poll)))
+    next_poll = 0 if state.tally else _UNHEALTHY_POLL_SECONDS
+    return DutyResult(context.with_notes(replace(context.notes, next_poll=next_poll)))

@@ -1,7 +1,9 @@
-"""The duties of a reconciler, which runs on each event and on the schedule.
+"""The duties of the reconciler, which runs on each event and on the schedule.
 
-Several may run at once. So a reconciler takes only the steps that are safe beside any other actor,
-and starts an execution for the rest. Only one caller succeeds with that.
+Several reconcilers may run at once, so they only take steps that are safe alongside any other
+actor. For other work they start an execution, which only one caller can do: a deployment, the
+*repair loop* (which makes the membership match the tasks), or the *watch* (which monitors the
+voters after a deployment). A node is *due* if AWS plans to stop it for maintenance.
 """
 
 from __future__ import annotations
@@ -43,195 +45,221 @@ from quorumshift.guard.model.observation import Observation
 from quorumshift.names import WATCH
 
 REPAIR = "repair"
-"""How the name of an execution of the repair loop begins. A ``WATCH`` keeps none from starting."""
+"""The name prefix of repair loop executions. A running watch doesn't keep one from starting."""
 
-_TASK_SECONDS = 180.0
+_TASK_REPLACEMENT_SECONDS = 180.0
 """How long Fargate may need to replace a task."""
-_FEW_SERVICES = 5
-_SECONDS_A_SERVICE = 0.3
+_MAX_SERVICES_WITHOUT_SHARING = 5
+_WAIT_SECONDS_PER_SERVICE = 0.3
 """An observation lists each service twice, and an account may list 20 times a second."""
-_CLOCK_SECONDS = 0.2
-"""The clocks of two functions differ by less."""
+_MAX_CLOCK_SKEW_SECONDS = 0.2
 
 
-def remove_dead_voters(known: LoopContext) -> DutyResult | None:
-    """Remove dead members at once where new nodes vote by themselves. A version that keeps crashing
-    waits for no table, and for no poll."""
+def remove_dead_voters(context: LoopContext) -> DutyResult | None:
+    """Remove dead members immediately if the server promotes new nodes itself. Each crash of a bad
+    version then leaves another dead voter, so this can't wait for DynamoDB or the next poll."""
     return (
-        DutyResult(known, steps_without_table=(StepKind.REMOVE,))
-        if known.limits.votes_by_itself
+        DutyResult(context, steps_without_table=(StepKind.REMOVE,))
+        if context.limits.votes_by_itself
         else None
     )
 
 
-def leave_to_execution(known: LoopContext) -> DutyResult:
-    """Take no step while an execution follows the deployment. An event then ends here."""
-    if not (known.stored.has_open_deployment and known.running_deploy.running):
-        return DutyResult(
-            known.without(LoopContext.running_deploy)
-        )  # one may start during the steps
-    notes = replace(known.notes, is_followed=True, allowed_steps=())
-    actions = unlock_messages(known.stored, known.now)
-    if known.invocation.is_scheduled:
-        return DutyResult(known.with_notes(notes), actions)
+def leave_to_execution(context: LoopContext) -> DutyResult:
+    """Forbid all steps while an execution is following the deployment. A run that an event
+    triggered then only reports any unlock and ends, while a scheduled run continues with its
+    checks."""
+    if not (context.stored.has_open_deployment and context.running_deploy.running):
+        # An execution may start during the steps, so later duties must check again.
+        return DutyResult(context.without(LoopContext.running_deploy))
+    notes = replace(context.notes, is_followed=True, allowed_steps=())
+    actions = unlock_messages(context.stored, context.now)
+    if context.invocation.is_scheduled:
+        return DutyResult(context.with_notes(notes), actions)
     return DutyResult(
-        known.with_notes(replace(notes, done=("followed",))), actions, then=LoopControl.RETURN
+        context.with_notes(replace(notes, done=("followed",))), actions, then=LoopControl.RETURN
     )
 
 
-def share_observation(known: LoopContext) -> DutyResult | None:
-    """Let one reconciler observe for a burst of events. Each of many services sends its own, and
-    as many observations would exceed ECS's quotas. One waits a moment, and the others end."""
-    if known.invocation.maintains or known.limits.services <= _FEW_SERVICES:
+def share_observation(context: LoopContext) -> DutyResult | None:
+    """Let a single reconciler observe the cluster for a whole burst of events.
+
+    Each service sends its own events, and in a large cluster one observation per event would exceed
+    ECS's quotas. The reconciler that claims the turn waits briefly for the burst to end, and the
+    others return.
+    """
+    if context.invocation.maintains or context.limits.services <= _MAX_SERVICES_WITHOUT_SHARING:
         return None
-    seconds = known.limits.services * _SECONDS_A_SERVICE
-    if known.notes.has_turn is None:
-        claim = ClaimTurn(at=known.now + seconds, after=known.now + _CLOCK_SECONDS, may_fail=True)
-        return DutyResult(known, [claim], then=LoopControl.SAME_DUTY)
-    if not known.notes.has_turn:
-        return DutyResult(known, then=LoopControl.RETURN)
-    if known.notes.has_waited:
+    seconds = context.limits.services * _WAIT_SECONDS_PER_SERVICE
+    if context.notes.has_turn is None:
+        claim = ClaimTurn(
+            at=context.now + seconds, after=context.now + _MAX_CLOCK_SKEW_SECONDS, may_fail=True
+        )
+        return DutyResult(context, [claim], then=LoopControl.SAME_DUTY)
+    if not context.notes.has_turn:
+        return DutyResult(context, then=LoopControl.RETURN)
+    if context.notes.has_waited:
         return None
     return DutyResult(
-        known.with_notes(replace(known.notes, has_waited=True)),
+        context.with_notes(replace(context.notes, has_waited=True)),
         sleep=seconds,
         then=LoopControl.NEXT_ROUND,
     )
 
 
-def bootstrap(known: LoopContext) -> DutyResult | None:
-    """Start the cluster if that is ours to do, and it has never run."""
-    return DutyResult(known, [Bootstrap()]) if known.limits.bootstraps else None
+def bootstrap(context: LoopContext) -> DutyResult | None:
+    """Start a cluster that has never run, if the guard is configured to bootstrap it."""
+    return DutyResult(context, [Bootstrap()]) if context.limits.bootstraps else None
 
 
-def report_lost_members(known: LoopContext) -> DutyResult | None:
-    """Have the bootstrap report it if the cluster has lost all its members."""
-    if not known.limits.bootstraps or known.notes.no_cluster or known.observation.missing:
+def report_lost_members(context: LoopContext) -> DutyResult | None:
+    """Pass the observation to the bootstrapper, which alerts if the cluster has lost all
+    members."""
+    if not context.limits.bootstraps or context.notes.no_cluster or context.observation.missing:
         return None
-    return DutyResult(known, [Bootstrap(known.observation.facts.observation)])
+    return DutyResult(context, [Bootstrap(context.observation.facts.observation)])
 
 
-def forget_emptied_cluster(known: LoopContext) -> DutyResult | None:
-    """Forget a cluster that is scaled to zero, so that the next one is the guarded one."""
-    if not known.is_scaled_to_zero:
+def forget_emptied_cluster(context: LoopContext) -> DutyResult | None:
+    """If the cluster is scaled to zero, clear its identity so that the next cluster is accepted,
+    and end the run. Once its last node has gone, also allow a new bootstrap."""
+    if not context.is_scaled_to_zero:
         return None
-    cluster = known.observation.facts.observation
+    cluster = context.observation.facts.observation
     actions: list[Action] = [
         Append(Journal.EMPTIED, cluster.at),
         Append(Journal.IDENTITY, Identity()),
     ]
-    if known.limits.bootstraps and not cluster.nodes:
+    if context.limits.bootstraps and not cluster.nodes:
         actions.append(ForgetBootstrap())
     return DutyResult(
-        known.with_notes(replace(known.notes, done=("scaled to zero",))),
+        context.with_notes(replace(context.notes, done=("scaled to zero",))),
         actions,
         then=LoopControl.RETURN,
     )
 
 
-def obey_older_acceptance(known: LoopContext) -> DutyResult | None:
-    """Forget the guarded cluster if another one answers, which an older command has accepted."""
-    is_another = why_another(known.observation.facts, known.identity or Identity())
-    if not (is_another and known.older_acceptance):
+def obey_older_acceptance(context: LoopContext) -> DutyResult | None:
+    """Clear the stored identity if a different cluster is responding, and the operator has accepted
+    that cluster with an older release's CLI."""
+    identity_mismatch = why_another(context.observation.facts, context.identity or Identity())
+    if not (identity_mismatch and context.older_acceptance):
         return None
     return DutyResult(
-        known.without(LoopContext.observation), [Append(Journal.IDENTITY, Identity())]
+        context.without(LoopContext.observation), [Append(Journal.IDENTITY, Identity())]
     )
 
 
-def update_state(known: LoopContext) -> DutyResult | None:
-    """Add to the state what the observation shows: the good version, and the watch's findings."""
-    observation = known.observation
+def update_state(context: LoopContext) -> DutyResult | None:
+    """Update the good version and the watch from the observation. ``save_state`` stores the
+    result."""
+    observation = context.observation
     if observation.missing:
         return None
-    event = AtRest(observation.facts, steady=known.invocation.is_scheduled and _is_steady(known))
-    situation = known.limits.situation(observation.services, known.now)
-    state = transitions.advance(observation.state, event, situation).state
-    known = known.with_input(LoopContext.state, state)
-    return DutyResult(known.with_input(LoopContext.observation, replace(observation, state=state)))
+    event = AtRest(
+        observation.facts, steady=context.invocation.is_scheduled and _is_steady(context)
+    )
+    transition_context = context.limits.situation(observation.services, context.now)
+    state = transitions.advance(observation.state, event, transition_context).state
+    context = context.with_input(LoopContext.state, state)
+    return DutyResult(
+        context.with_input(LoopContext.observation, replace(observation, state=state))
+    )
 
 
-def _is_steady(known: LoopContext) -> bool:
+def _is_steady(context: LoopContext) -> bool:
     """Whether a held version runs on the same healthy voters as in the last scheduled run."""
-    observation = known.observation
+    observation = context.observation
     if not (observation.record and observation.record.holds(observation.services)):
         return False  # The result is only used during a hold, so save the read below.
     healthy = observation.healthy_tasks
-    last = known.reported_health
-    is_whole = len(healthy) >= observation.facts.observation.desired_voters
-    return is_whole and last is not None and {*last.healthy} == healthy
+    previous = context.reported_health
+    all_healthy = len(healthy) >= observation.facts.observation.desired_voters
+    return all_healthy and previous is not None and {*previous.healthy} == healthy
 
 
-def save_state(known: LoopContext) -> DutyResult | None:
-    """Save that state. If another actor was faster, the next observation will do."""
-    if known.observation.missing:
+def save_state(context: LoopContext) -> DutyResult | None:
+    """Save the result of ``update_state``. If another actor saved first, the next run catches
+    up."""
+    if context.observation.missing:
         return None
-    return DutyResult(known, change=Save(known.observation.state, over=known.stored))
+    return DutyResult(context, change=Save(context.observation.state, over=context.stored))
 
 
-def undo_drain(known: LoopContext) -> DutyResult | None:
-    """Send ``done`` after a deployment that has ended halfway. It is tried until a node takes it,
-    and then never again: the operator may switch the same thing off."""
-    record = known.stored.record
+def undo_drain(context: LoopContext) -> DutyResult | None:
+    """Send the server's ``done`` request, which undoes a drain, after a deployment has ended
+    partway.
+
+    The request is retried until a node accepts it, and is then never repeated, because it could
+    undo a setting that the operator has since changed on purpose.
+    """
+    record = context.stored.record
     if (
         not record
         or record.is_finished
-        or known.notes.is_followed
-        or StepKind.DONE not in known.limits.requests
+        or context.notes.is_followed
+        or StepKind.DONE not in context.limits.requests
     ):
         return None
-    step = done_step(known.observation.facts, "The deployment has ended.")
+    step = done_step(context.observation.facts, "The deployment has ended.")
     ending = f"{record.id} {record.status}"
-    if not step or known.done_after == ending:
+    if not step or context.done_after == ending:
         return None
-    return DutyResult(known, [step_action(step, known), Append(Journal.DONE, ending)])
+    return DutyResult(context, [step_action(step, context), Append(Journal.DONE, ending)])
 
 
-def start_repair_or_watch(known: LoopContext) -> DutyResult | None:
+def start_repair_or_watch(context: LoopContext) -> DutyResult | None:
     """Start the repair loop if it has work, or else the watch after a deployment.
 
-    The names of both follow from the last execution. If they start at once, the watch must not
-    hide the repair, so it starts only while nothing runs.
+    Both executions are named after the previous one. A watch that started alongside a repair could
+    hide it as the latest execution, so a watch only starts while nothing is running.
     """
-    if not (known.notes.no_cluster or known.stored.has_open_deployment) and needs_repair(known):
-        last = known.last_repair
-        if last.running and not is_watch(last.name):
+    if not (context.notes.no_cluster or context.stored.has_open_deployment) and needs_repair(
+        context
+    ):
+        last_execution = context.last_repair
+        if last_execution.running and not is_watch(last_execution.name):
             return None
-        why = known.poll.waits_for
-        return DutyResult(known, [StartExecution(Machine.REPAIR, last.name, REPAIR, why=why)])
+        why = context.poll.waits_for
+        return DutyResult(
+            context, [StartExecution(Machine.REPAIR, last_execution.name, REPAIR, why=why)]
+        )
     if (
-        not is_watched(known.observation)
-        or known.last_repair.running
-        or known.running_repair.running
+        not is_watched(context.observation)
+        or context.last_repair.running
+        or context.running_repair.running
     ):
         return None
     why = "Monitoring the nodes for failures, because a deployment just finished."
     return DutyResult(
-        known, [StartExecution(Machine.REPAIR, known.last_repair.name, WATCH, why=why)]
+        context, [StartExecution(Machine.REPAIR, context.last_repair.name, WATCH, why=why)]
     )
 
 
 def is_watch(execution: str) -> bool:
-    """Whether the execution with this name is a watch, and no repair."""
+    """Whether the execution with this name is a watch rather than a repair."""
     return execution.startswith(f"{WATCH}-")
 
 
-def needs_repair(known: LoopContext) -> bool:
-    """Whether the repair loop has work. An outage has no step, but is reported if it lasts."""
-    if known.is_scaled_to_zero:
+def needs_repair(context: LoopContext) -> bool:
+    """Whether the repair loop has work: a step may follow, dead voters may appear, or the cluster
+    is down. The loop can't fix an outage, but reports one that lasts."""
+    if context.is_scaled_to_zero:
         return False
-    observation = known.observation
+    observation = context.observation
     wants_tasks = any(service.desired for service in observation.tasks)
-    is_down = bool(find_static_outage(observation, known.limits)) or has_no_ready_node(
+    is_down = bool(find_static_outage(observation, context.limits)) or has_no_ready_node(
         observation.facts
     )
-    return known.decision.move.pending or may_leave_dead_voters(known) or (wants_tasks and is_down)
+    return (
+        context.decision.move.pending or may_leave_dead_voters(context) or (wants_tasks and is_down)
+    )
 
 
-def may_leave_dead_voters(known: LoopContext) -> bool:
-    """Whether a held version votes by itself. Each of its crashes then leaves a dead voter, which
-    cannot wait for an event."""
-    return known.limits.votes_by_itself and known.decision.poll.rule is Rule.HELD
+def may_leave_dead_voters(context: LoopContext) -> bool:
+    """Whether a deployment is held on a server that promotes new nodes itself. Each crash of the
+    held version then leaves a dead voter, whose removal can't wait for an event."""
+    return context.limits.votes_by_itself and context.decision.poll.rule is Rule.HELD
 
 
 def is_watched(observation: Observation) -> bool:
@@ -242,43 +270,54 @@ def is_watched(observation: Observation) -> bool:
     return bool(state.watch and state.watch.is_on(observation.at))
 
 
-def replace_due_nodes(known: LoopContext) -> DutyResult | None:
-    """Start the deployment that replaces nodes which AWS is going to stop, or say why it waits."""
-    observation = known.observation
+def replace_due_nodes(context: LoopContext) -> DutyResult | None:
+    """Start a deployment to replace the nodes that AWS is going to stop, or report the rule that
+    blocks it. If a hung node blocks an urgent replacement, restart that node first."""
+    observation = context.observation
     if (
-        not known.invocation.maintains
-        or known.notes.no_cluster
+        not context.invocation.maintains
+        or context.notes.no_cluster
         or observation.missing
         or observation.unlock
     ):
         return None
-    plan, last = known.maintenance
+    plan, last_execution = context.maintenance
     if not plan.nodes:
         return None
     actions: list[Action] = []
     if plan.rule is None:
-        about = plan.description(names_of(labels_of(observation, {})))
-        request = {**about, **_restart_request(plan, known)}
+        request_metadata = plan.description(names_of(labels_of(observation, {})))
+        request = {**request_metadata, **_build_restart_request(plan, context)}
         actions.append(
-            StartExecution(Machine.DEPLOY, last.name, DUE, request, why=about["description"])
+            StartExecution(
+                Machine.DEPLOY,
+                last_execution.name,
+                DUE,
+                request,
+                why=request_metadata["description"],
+            )
         )
     elif (
         plan.rule is Rule.QUORUM_NEEDS_IT
         and plan.is_urgent
-        and (restart := _restart_hung_node(known, last))
+        and (restart := _plan_hung_node_restart(context, last_execution))
     ):
         actions.append(restart)
     elif cause := plan.cause_to_report():
         actions.append(NodesDue(f"{due_text(plan.nodes)} {plan.why}", once=cause))
-    return DutyResult(known, [*actions, Append(Journal.DUE, plan)])
+    return DutyResult(context, [*actions, Append(Journal.DUE, plan)])
 
 
-def _restart_hung_node(known: LoopContext, last: LastExecution) -> StartExecution | None:
-    """Return the restart of the one node that hangs. No due node can go before it is back, and at
-    their deadline AWS would stop them together. If only a reply was lost, the rules of that
-    deployment still take one node at a time."""
-    observation = known.observation
-    nodes = find_hung_nodes(observation, known.limits)
+def _plan_hung_node_restart(
+    context: LoopContext, last_execution: LastExecution
+) -> StartExecution | None:
+    """Return the action that restarts a hung node, if there is exactly one.
+
+    No due node can be replaced until it recovers, and at their deadline AWS would stop them all
+    together. If the node only missed a reply, the restart still replaces one node at a time.
+    """
+    observation = context.observation
+    nodes = find_hung_nodes(observation, context.limits)
     if len(nodes) != 1:
         return None
     task = str(nodes[0].task)
@@ -293,38 +332,38 @@ def _restart_hung_node(known: LoopContext, last: LastExecution) -> StartExecutio
         RESTART: service,
         DUE: {task: ReplacementReason.UNHEALTHY},
     }
-    return StartExecution(Machine.DEPLOY, last.name, DUE, request, why=why)
+    return StartExecution(Machine.DEPLOY, last_execution.name, DUE, request, why=why)
 
 
-def _restart_request(plan: DuePlan, known: LoopContext) -> dict[str, object]:
-    """Return the request that replaces the first due node, and the others of its service. If AWS
-    would come during the bake there is none, unless new tasks are known to be failing."""
+def _build_restart_request(plan: DuePlan, context: LoopContext) -> dict[str, object]:
+    """Build the request that restarts the first due node's service. It skips the bake if AWS would
+    stop nodes before the bake ended, unless new tasks are known to be failing."""
     request: dict[str, object] = {
         RESTART: plan.first[0].service,
         DUE: {node.task: node.due for node in plan.first},
     }
-    has_time = plan.has_time(known.limits.bake_seconds, _TASK_SECONDS)
-    if not (has_time or known.observation.state.has_failed_late):
+    has_time = plan.has_time(context.limits.bake_seconds, _TASK_REPLACEMENT_SECONDS)
+    if not (has_time or context.observation.state.has_failed_late):
         request[SKIP_BAKE] = True
     return request
 
 
-def store_log_position(known: LoopContext) -> DutyResult | None:
-    """Store the identity of a healthy cluster, with how far its log is."""
-    identity = identity_of(known.observation.facts)
-    return DutyResult(known, [Append(Journal.IDENTITY, identity)]) if identity else None
+def store_log_position(context: LoopContext) -> DutyResult | None:
+    """Store a healthy cluster's identity, which includes its current log position."""
+    identity = identity_of(context.observation.facts)
+    return DutyResult(context, [Append(Journal.IDENTITY, identity)]) if identity else None
 
 
-def finish_replacement(known: LoopContext) -> DutyResult | None:
-    """End what a ``replace`` has left, once its node has gone or it has taken too long."""
-    cluster = known.observation.facts.observation
+def finish_replacement(context: LoopContext) -> DutyResult | None:
+    """Clean up after ``quorumshift replace``, once its node has left or it has timed out."""
+    cluster = context.observation.facts.observation
     if cluster.replacement is None:
         return None
-    progress = progress_of(cluster.replacement, cluster, known.policy)
+    progress = progress_of(cluster.replacement, cluster, context.policy)
     if progress is ReplacementProgress.MOVING:
         return None
     why = "The node has left the cluster."
     if progress is ReplacementProgress.LATE:
         why = notice.replacement_given_up(cluster)
-        known = known.with_news(why)
-    return DutyResult(known, [FinishReplacement(cluster, node=cluster.replacement.task, why=why)])
+        context = context.with_news(why)
+    return DutyResult(context, [FinishReplacement(cluster, node=cluster.replacement.task, why=why)])

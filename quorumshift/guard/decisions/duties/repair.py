@@ -1,7 +1,7 @@
 """The duties of the repair loop and of the watch, which share a state machine.
 
-The repair loop moves the votes to where the tasks are. The watch observes the voters after a
-deployment, because no event tells of a node that hangs.
+The *repair loop* makes the membership match the running tasks between deployments. The *watch*
+polls the voters after a deployment, because ECS sends no event when a node hangs.
 """
 
 from __future__ import annotations
@@ -32,97 +32,107 @@ from quorumshift.guard.model.events import Unwatched
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.state import WATCH_SECONDS
 
-_MOST_POLLS = 1500
-"""Of one execution of the repair loop, whose history is limited. Then the next one goes on."""
+_MAX_POLLS = 1500
+"""Keeps one execution of the repair loop within the Step Functions history limit."""
 
-_SLOW_SECONDS, _STUCK_SECONDS = 60, 600
-"""The pause of the repair loop after so long without a step."""
+_SLOW_POLL_SECONDS = 60
+_SLOW_DOWN_AFTER_SECONDS = 600
+"""The repair loop polls slowly once it has gone this long without a step."""
 
 
-def _return(known: LoopContext, next_poll: float) -> DutyResult:
-    """Return the plan that ends the invocation. The next one follows in so many seconds."""
+def _schedule_next_poll(context: LoopContext, delay_seconds: float) -> DutyResult:
+    """End this invocation, and have the state machine start the next one after a delay."""
     return DutyResult(
-        known.with_notes(replace(known.notes, next_poll=int(next_poll))), then=LoopControl.RETURN
+        context.with_notes(replace(context.notes, next_poll=int(delay_seconds))),
+        then=LoopControl.RETURN,
     )
 
 
-def start_successor(known: LoopContext) -> DutyResult | None:
+def start_successor(context: LoopContext) -> DutyResult | None:
     """Hand over to a new execution before this one's history is full."""
-    if known.invocation.polls < _MOST_POLLS:
+    if context.invocation.polls < _MAX_POLLS:
         return None
     why = "The previous execution reached its Step Functions history limit."
-    start = StartExecution(Machine.REPAIR, known.invocation.execution, REPAIR, why=why)
-    return DutyResult(known, [start], then=LoopControl.RETURN)
+    start = StartExecution(Machine.REPAIR, context.invocation.execution, REPAIR, why=why)
+    return DutyResult(context, [start], then=LoopControl.RETURN)
 
 
-def decide_or_end(known: LoopContext) -> DutyResult:
-    """Make this round's decision. The loop ends if nothing is left to do, or a deployment runs."""
-    observation = known.observation
-    known = replace(known, decision=decide(observation, known.poll, known.limits))
-    if needs_repair(known) and not observation.state.has_open_deployment:
-        return DutyResult(replace(known, poll=known.decision.poll))
+def decide_or_end(context: LoopContext) -> DutyResult:
+    """Make this round's decision, and end the loop if nothing needs repair or a deployment is
+    running. Before ending, clear any outage that's over and store the current members."""
+    observation = context.observation
+    context = replace(context, decision=decide(observation, context.poll, context.limits))
+    if needs_repair(context) and not observation.state.has_open_deployment:
+        return DutyResult(replace(context, poll=context.decision.poll))
     actions: list[Action] = []
-    if known.poll.memory.down_since and not find_static_outage(observation, known.limits):
-        actions += outage_messages(known)
-    if not known.is_scaled_to_zero and (storing := store_members(known)):
-        actions += storing.actions
-    return DutyResult(known, actions, then=LoopControl.RETURN)
+    if context.poll.memory.down_since and not find_static_outage(observation, context.limits):
+        actions += outage_messages(context)
+    if not context.is_scaled_to_zero and (store_result := store_members(context)):
+        actions += store_result.actions
+    return DutyResult(context, actions, then=LoopControl.RETURN)
 
 
-def _seconds_without_step(known: LoopContext) -> float:
-    """Return for how long the loop has taken no step."""
-    poll = known.poll
-    return known.now - (poll.steps[-1].at if poll.steps else poll.memory.began)
+def _seconds_without_step(context: LoopContext) -> float:
+    """Return the time since the last step, or since the loop began if it hasn't taken one."""
+    poll = context.poll
+    return context.now - (poll.steps[-1].at if poll.steps else poll.memory.began)
 
 
-def _is_stuck(known: LoopContext) -> bool:
-    """Whether the cluster should have settled since the last step."""
-    return _seconds_without_step(known) >= known.policy.settle_deadline_seconds
+def _is_stuck(context: LoopContext) -> bool:
+    """Whether the settle deadline has passed since the last step."""
+    return _seconds_without_step(context) >= context.policy.settle_deadline_seconds
 
 
-def report_lasting_outage(known: LoopContext) -> DutyResult:
-    """Report a lost quorum, or an outage of static nodes, once it has lasted."""
-    observation = known.observation
-    memory = known.poll.memory
-    actions = lost_quorum_messages(known) if _is_stuck(known) else []
-    since = (
-        (memory.down_since or observation.at)
-        if find_static_outage(observation, known.limits)
+def report_lasting_outage(context: LoopContext) -> DutyResult:
+    """Report a lost quorum after the settle deadline, or an outage of static nodes after
+    ``OUTAGE_SECONDS``. Also track when that outage began."""
+    observation = context.observation
+    history = context.poll.memory
+    actions = lost_quorum_messages(context) if _is_stuck(context) else []
+    down_since = (
+        (history.down_since or observation.at)
+        if find_static_outage(observation, context.limits)
         else None
     )
-    if since and observation.at - since >= OUTAGE_SECONDS and not is_coming_back(known):
-        actions += outage_messages(known)
+    if down_since and observation.at - down_since >= OUTAGE_SECONDS and not is_coming_back(context):
+        actions += outage_messages(context)
     return DutyResult(
-        replace(known, poll=replace(known.poll, memory=replace(memory, down_since=since))),
+        replace(
+            context, poll=replace(context.poll, memory=replace(history, down_since=down_since))
+        ),
         actions,
     )
 
 
-def repair_again_or_return(known: LoopContext) -> DutyResult:
-    """Go on while a step may follow soon. Otherwise the state machine waits, which costs less."""
-    if not known.has_decided:
-        return _return(known, pacing.IDLE)
-    expects_step = known.decision.move.pending and not _is_stuck(known)
-    if expects_step and known.now < known.invocation.began + known.invocation.seconds:
-        return DutyResult(known, sleep=pacing.next_pause(known), then=LoopControl.NEXT_ROUND)
-    known = replace(known, poll=replace(known.poll, cluster=None, verdict=None))
-    if _seconds_without_step(known) >= _STUCK_SECONDS and not may_leave_dead_voters(known):
-        return _return(known, _SLOW_SECONDS)
-    return _return(known, 0 if expects_step else pacing.IDLE)
+def repair_again_or_return(context: LoopContext) -> DutyResult:
+    """Keep polling in this invocation while a step may follow soon. Otherwise return and let the
+    state machine wait, which costs less."""
+    if not context.has_decided:
+        return _schedule_next_poll(context, pacing.IDLE)
+    expects_step = context.decision.move.pending and not _is_stuck(context)
+    if expects_step and context.now < context.invocation.began + context.invocation.seconds:
+        return DutyResult(context, sleep=pacing.next_pause(context), then=LoopControl.NEXT_ROUND)
+    context = replace(context, poll=replace(context.poll, cluster=None, verdict=None))
+    if _seconds_without_step(context) >= _SLOW_DOWN_AFTER_SECONDS and not may_leave_dead_voters(
+        context
+    ):
+        return _schedule_next_poll(context, _SLOW_POLL_SECONDS)
+    return _schedule_next_poll(context, 0 if expects_step else pacing.IDLE)
 
 
-def after_error(known: LoopContext, error: Exception) -> LoopContext | None:
-    """Go on later if the cluster could not be observed. The state machine retries other errors."""
-    return known if isinstance(error, Transient) and not known.has_decided else None
+def after_error(context: LoopContext, error: Exception) -> LoopContext | None:
+    """Continue if a transient error prevented the observation. Return ``None`` for other errors,
+    which are raised so that the state machine retries them."""
+    return context if isinstance(error, Transient) and not context.has_decided else None
 
 
-def end_watch(known: LoopContext) -> DutyResult | None:
+def end_watch(context: LoopContext) -> DutyResult | None:
     """End the watch after its last observation."""
-    if known.invocation.polls * PAUSE_SECONDS < WATCH_SECONDS:
+    if context.invocation.polls * PAUSE_SECONDS < WATCH_SECONDS:
         return None
-    return DutyResult(known, change=Unwatched(), then=LoopControl.RETURN)
+    return DutyResult(context, change=Unwatched(), then=LoopControl.RETURN)
 
 
-def watch_again(known: LoopContext) -> DutyResult | None:
-    """Ask for the next observation while the watch is on."""
-    return _return(known, PAUSE_SECONDS) if is_watched(known.observation) else None
+def watch_again(context: LoopContext) -> DutyResult | None:
+    """Schedule the next observation while the watch is active."""
+    return _schedule_next_poll(context, PAUSE_SECONDS) if is_watched(context.observation) else None

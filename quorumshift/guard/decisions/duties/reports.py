@@ -1,7 +1,8 @@
 """The messages about the cluster: unlocks, late failures, outages, gaps and its health.
 
-A lasting trouble is repeated as ``reminders`` says. It counts as reported only after the message
-has gone, so one that fails is sent again.
+A *gap* is a reason why the quorum isn't protected. A *late failure* happens during the *watch*, the
+30 minutes after a deployment. Ongoing problems are repeated on the schedule in ``reminders``. A
+message is only recorded in its journal after it has been sent, so a failed one is retried.
 
 During a deployment, the guard delays the ``unhealthy`` alert if the only unhealthy node is one of
 the deployment's new tasks, because it will roll that task back or hold the deployment. The alert is
@@ -52,12 +53,13 @@ from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.services import ServiceState
 from quorumshift.guard.model.state import GuardState
 
-_LONGEST_CONFIRMATION = 30
-"""Seconds between two observations. The policy's time may be longer than the function may run."""
+_MAX_CONFIRMATION_SECONDS = 30
+"""Caps the pause between two observations. The policy's time may exceed the Lambda timeout."""
 
 
 def unlock_messages(state: GuardState, now: float) -> list[Action]:
-    """Return the message about the operator's unlock, or about its end."""
+    """Return the message that the operator has unlocked nodes, or that the unlock has ended. The
+    ``once`` keys keep each from being sent twice."""
     if not (unlock := state.unlock):
         return []
     if unlock.is_on(now):
@@ -67,197 +69,232 @@ def unlock_messages(state: GuardState, now: float) -> list[Action]:
     return [UnlockChanged(unlock, is_on=False, once=f"relocked-{unlock.since:.0f}")]
 
 
-def report_unlock(known: LoopContext) -> DutyResult:
-    """Report an unlock, and its end."""
-    return DutyResult(known, unlock_messages(known.observation.state, known.now))
+def report_unlock(context: LoopContext) -> DutyResult:
+    """Report that the operator has unlocked nodes, or that the unlock has ended."""
+    return DutyResult(context, unlock_messages(context.observation.state, context.now))
 
 
-def report_late_failure(known: LoopContext) -> DutyResult | None:
-    """Report a voter that has failed during the watch."""
-    observation = known.observation
+def report_late_failure(context: LoopContext) -> DutyResult | None:
+    """Report a voter that has failed during the watch, unless that failure is already stored."""
+    observation = context.observation
     watch = observation.state.watch
-    if not (watch and watch.failure) or known.stored.has_failed_late:
+    if not (watch and watch.failure) or context.stored.has_failed_late:
         return None
     text = f"{watch.failure.rstrip('. ')}. {observation.health}"
-    advice = next_step(observation, known.limits) or LOOK_OUTSIDE
+    advice = next_step(observation, context.limits) or LOOK_OUTSIDE
     return DutyResult(
-        known, [FailedLate(watch, text, advice, once=f"failed-late-{watch.deployment}")]
+        context, [FailedLate(watch, text, advice, once=f"failed-late-{watch.deployment}")]
     )
 
 
-def outage_messages(known: LoopContext) -> list[Action]:
-    """Return what reports an outage of static nodes, or forgets one that is over."""
-    observation = known.observation
-    told = known.reported_outages
-    if not (outage := find_static_outage(observation, known.limits)):
-        return [Rewrite(Journal.OUTAGES, ())] if told else []
+def outage_messages(context: LoopContext) -> list[Action]:
+    """Return the actions that report an outage of static nodes, if this set of nodes is new or due
+    for a reminder. If there's no outage, clear the record of sent alerts."""
+    observation = context.observation
+    sent_alerts = context.reported_outages
+    if not (outage := find_static_outage(observation, context.limits)):
+        return [Rewrite(Journal.OUTAGES, ())] if sent_alerts else []
     cause = " ".join(sorted((*outage.mute, *outage.gone)))
-    if not reminders.due(told, [cause], known.now):
+    if not reminders.due(sent_alerts, [cause], context.now):
         return []
-    advice = what_to_do(observation, known.limits)
+    advice = what_to_do(observation, context.limits)
     return [
         NodesDown(f"{outage.text(observation.services)} Next: {advice}.", outage.leaderless),
-        Rewrite(Journal.OUTAGES, reminders.record_sent(told, [cause], known.now), may_fail=True),
+        Rewrite(
+            Journal.OUTAGES, reminders.record_sent(sent_alerts, [cause], context.now), may_fail=True
+        ),
     ]
 
 
-def report_no_ready_node(known: LoopContext) -> DutyResult | None:
+def report_no_ready_node(context: LoopContext) -> DutyResult | None:
     """Report a declared cluster that has had no ready node for longer than a restart takes."""
-    poll = known.poll
+    poll = context.poll
     key = f"none ready {poll.memory.none_ready_since}"
     if not stays_unready(poll.memory, poll.at):
         return None
-    advice = next_step(known.observation, known.limits) or poll.unblock
+    advice = next_step(context.observation, context.limits) or poll.unblock
     text = f"No node has been ready for {RESTART_SECONDS / 60:.0f} minutes. Next: {advice}."
-    return reminders.send_once(known, key, NodesDown(text, leaderless=False))
+    return reminders.send_once(context, key, NodesDown(text, leaderless=False))
 
 
-def lost_quorum_messages(known: LoopContext) -> list[Action]:
+def lost_quorum_messages(context: LoopContext) -> list[Action]:
     """Return the daily message about managed members that have lost their quorum."""
-    cluster = known.observation.facts.observation
-    if not (known.limits.managed and (lost := find_lost_quorum(cluster))):
+    cluster = context.observation.facts.observation
+    if not (context.limits.managed and (lost := find_lost_quorum(cluster))):
         return []
     return [QuorumLost(lost, once=f"lost-quorum-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}")]
 
 
-def is_coming_back(known: LoopContext) -> bool:
-    """Whether the nodes may still be starting after the cluster was scaled to zero. The last run
-    may have come ten minutes before the desired count was raised."""
-    if not known.limits.may_scale_to_zero or (known.identity and known.identity.members):
+def is_coming_back(context: LoopContext) -> bool:
+    """Whether the nodes may still be starting after the cluster was scaled to zero. The allowance
+    includes one reconciler interval, because the cluster may have last been seen empty that long
+    before it was scaled up."""
+    if not context.limits.may_scale_to_zero or (context.identity and context.identity.members):
         return False
-    seconds = known.observation.at - (known.emptied_at or 0.0)
-    return seconds < EVERY_SECONDS + known.limits.node_seconds
+    seconds_since_empty = context.observation.at - (context.emptied_at or 0.0)
+    return seconds_since_empty < EVERY_SECONDS + context.limits.node_seconds
 
 
 # On the schedule
 
 
-def confirm_troubles(known: LoopContext) -> DutyResult:
-    """Observe again after a pause if there is a gap or an outage. An election looks like one.
-    Raises ``MissingResource`` while a new stack has yet to create its service."""
-    if is_coming_back(known):
-        return DutyResult(known, then=LoopControl.RETURN)
-    observation = known.observation
-    if not (observation.services or known.identity):
+def confirm_troubles(context: LoopContext) -> DutyResult:
+    """If there's a gap or an outage, pause and discard the observation so that it's read again. An
+    ordinary election can look like either problem.
+
+    Raises ``MissingResource`` while a new stack has yet to create its service.
+    """
+    if is_coming_back(context):
+        return DutyResult(context, then=LoopControl.RETURN)
+    observation = context.observation
+    if not (observation.services or context.identity):
         raise MissingResource("the service does not exist yet")
-    known = known.with_notes(replace(known.notes, first_observation=observation))
+    context = context.with_notes(replace(context.notes, first_observation=observation))
     if not (
-        any(gaps_of(observation, known.limits)) or find_static_outage(observation, known.limits)
+        any(gaps_of(observation, context.limits)) or find_static_outage(observation, context.limits)
     ):
-        return DutyResult(known)
-    seconds = min(known.policy.stabilisation_seconds, _LONGEST_CONFIRMATION)
+        return DutyResult(context)
+    seconds = min(context.policy.stabilisation_seconds, _MAX_CONFIRMATION_SECONDS)
     return DutyResult(
-        known.without(LoopContext.stored, LoopContext.state, LoopContext.observation), sleep=seconds
+        context.without(LoopContext.stored, LoopContext.state, LoopContext.observation),
+        sleep=seconds,
     )
 
 
-def report_gaps(known: LoopContext) -> DutyResult:
-    """Report the outage and the gaps that both observations show, a hold, and a failed step."""
-    observation = known.observation
-    first = known.notes.first_observation or observation
-    codes = {gap.code for gap in gaps_of(first, known.limits)}
-    gaps = [gap for gap in gaps_of(observation, known.limits) if gap.code in codes]
-    gaps += gaps_of_hold(observation, known.limits)
-    if known.notes.failed:
-        cause = f"A guard action failed: {known.notes.failed[0].rstrip('. ')}"
+def report_gaps(context: LoopContext) -> DutyResult:
+    """Report any outage or gap that both observations show, as well as a hold or a failed
+    action."""
+    observation = context.observation
+    first_observation = context.notes.first_observation or observation
+    first_codes = {gap.code for gap in gaps_of(first_observation, context.limits)}
+    gaps = [gap for gap in gaps_of(observation, context.limits) if gap.code in first_codes]
+    gaps += gaps_of_hold(observation, context.limits)
+    if context.notes.failed:
+        cause = f"A guard action failed: {context.notes.failed[0].rstrip('. ')}"
         expiry = first_expiry(observation.facts.observation)
         gaps.append(ProtectionGap("lock-failed", cause, "run `quorumshift doctor`", expiry))
-    actions, covered = _messages_about_quorum(known, first, gaps)
-    actions += _gap_messages(known, {gap.code: gap for gap in gaps if gap.code not in covered})
-    return DutyResult(known.with_notes(replace(known.notes, gaps=tuple(gaps))), actions)
+    actions, covered_codes = _plan_quorum_alerts(context, first_observation, gaps)
+    actions += _plan_gap_alerts(
+        context, {gap.code: gap for gap in gaps if gap.code not in covered_codes}
+    )
+    return DutyResult(context.with_notes(replace(context.notes, gaps=tuple(gaps))), actions)
 
 
-def _messages_about_quorum(
-    known: LoopContext, first: Observation, gaps: Sequence[ProtectionGap]
+def _plan_quorum_alerts(
+    context: LoopContext, first_observation: Observation, gaps: Sequence[ProtectionGap]
 ) -> tuple[list[Action], set[str]]:
-    """Return the messages about an outage or a lost quorum, and the codes of the gaps that they or
-    the bootstrap's own message cover."""
-    both = {QUORUM_LOST, MEMBERSHIP_UNKNOWN}
-    if known.notes.no_cluster:
-        return [], both
-    if known.limits.managed:
+    """Return the alerts for an outage or a lost quorum, and the codes of the gaps that need no
+    separate alert because those alerts or the bootstrap's own message cover them."""
+    quorum_codes = {QUORUM_LOST, MEMBERSHIP_UNKNOWN}
+    if context.notes.no_cluster:
+        return [], quorum_codes
+    if context.limits.managed:
         is_lost = any(gap.code == QUORUM_LOST for gap in gaps)
-        return lost_quorum_messages(known) if is_lost else [], {QUORUM_LOST}
-    if not find_static_outage(known.observation, known.limits):
-        return outage_messages(known), set()
+        return lost_quorum_messages(context) if is_lost else [], {QUORUM_LOST}
+    if not find_static_outage(context.observation, context.limits):
+        return outage_messages(context), set()
     return (
-        (outage_messages(known), both) if find_static_outage(first, known.limits) else ([], set())
+        (outage_messages(context), quorum_codes)
+        if find_static_outage(first_observation, context.limits)
+        else ([], set())
     )
 
 
-def _gap_messages(known: LoopContext, gaps: Mapping[str, ProtectionGap]) -> list[Action]:
-    """Return what forgets the gaps that are over, and reports those that are due."""
-    told = reminders.drop_resolved(known.reported_gaps, gaps)
-    actions: list[Action] = [] if told == known.reported_gaps else [Rewrite(Journal.GAPS, told)]
-    if due := reminders.due(told, gaps, known.now):
-        actions.append(NotGuarded(tuple(gaps[code] for code in due)))
+def _plan_gap_alerts(context: LoopContext, gaps: Mapping[str, ProtectionGap]) -> list[Action]:
+    """Return the actions that delete resolved gaps from the journal, and send an alert for gaps
+    that are new or due for a reminder."""
+    sent_alerts = reminders.drop_resolved(context.reported_gaps, gaps)
+    actions: list[Action] = (
+        [] if sent_alerts == context.reported_gaps else [Rewrite(Journal.GAPS, sent_alerts)]
+    )
+    if due_codes := reminders.due(sent_alerts, gaps, context.now):
+        actions.append(NotGuarded(tuple(gaps[code] for code in due_codes)))
         actions.append(
-            Rewrite(Journal.GAPS, reminders.record_sent(told, due, known.now), may_fail=True)
+            Rewrite(
+                Journal.GAPS,
+                reminders.record_sent(sent_alerts, due_codes, context.now),
+                may_fail=True,
+            )
         )
     return actions
 
 
-def report_health(known: LoopContext) -> DutyResult | None:
-    """Report each change of the tolerance. Outside a hold a node may just be restarting, so two
-    runs must see the same. One that keeps crashing does not count while it is up."""
-    observation = known.observation
+def report_health(context: LoopContext) -> DutyResult | None:
+    """Report each change in the number of healthy voters, and send reminders until all are healthy.
+
+    Outside a hold, a node may just be restarting, so two consecutive runs must agree. A node that
+    keeps crashing counts as unhealthy even while it's up. The message only pages someone if no more
+    nodes can fail, or the server has raised an alarm.
+    """
+    observation = context.observation
     cluster = observation.facts.observation
-    can_report = observation.facts.known or unreachable_despite_quorum(observation, known.limits)
-    if not can_report or cluster.unsupported or find_static_outage(observation, known.limits):
-        return None  # another message says that
-    last = known.reported_health or Reported()
+    can_report = observation.facts.known or unreachable_despite_quorum(observation, context.limits)
+    if not can_report or cluster.unsupported or find_static_outage(observation, context.limits):
+        return None  # the gap and outage alerts cover these cases
+    previous = context.reported_health or Reported()
     healthy = tuple(sorted(observation.healthy_tasks))
-    wanted = max(len(cluster.voters), cluster.desired_voters)
-    failing = crashing(observation)
-    steady = min(len(healthy), wanted - len(failing))
-    is_well = steady >= wanted and not alarms(cluster)
-    count = None if is_well else steady
-    is_lasting = is_well or healthy == last.healthy or observation.held or failing
-    needs_reminder = not is_well and observation.at - last.told_at >= reminders.interval(last.times)
-    is_first_failure = last.told is None and steady == wanted - 1 and not alarms(cluster)
-    is_deferred = is_first_failure and _deployment_handles_failure(known, set(healthy))
-    if is_deferred or not (is_lasting and (count != last.told or needs_reminder)):
-        changed = (
+    expected_count = max(len(cluster.voters), cluster.desired_voters)
+    crashing_services = crashing(observation)
+    steady_count = min(len(healthy), expected_count - len(crashing_services))
+    is_well = steady_count >= expected_count and not alarms(cluster)
+    count_to_report = None if is_well else steady_count
+    is_confirmed = is_well or healthy == previous.healthy or observation.held or crashing_services
+    needs_reminder = not is_well and observation.at - previous.told_at >= reminders.interval(
+        previous.times
+    )
+    is_first_failure = (
+        previous.told is None and steady_count == expected_count - 1 and not alarms(cluster)
+    )
+    is_deferred = is_first_failure and _deployment_handles_failure(context, set(healthy))
+    if is_deferred or not (is_confirmed and (count_to_report != previous.told or needs_reminder)):
+        actions = (
             []
-            if healthy == last.healthy
-            else [Append(Journal.HEALTH, replace(last, healthy=healthy))]
+            if healthy == previous.healthy
+            else [Append(Journal.HEALTH, replace(previous, healthy=healthy))]
         )
-        return DutyResult(known, changed)
+        return DutyResult(context, actions)
     text = " ".join((observation.health, *alarms(cluster)))
-    if failing:
-        text = f"Tasks keep failing in {and_list(failing)}. {text}"
-    reported = Reported(healthy, count, observation.at, last.times + 1 if count == last.told else 1)
-    can_wait = (observation.tolerance or 0) > len(healthy) - steady and not alarms(cluster)
-    message = HealthChanged(text, what_to_do(observation, known.limits), is_well, can_wait=can_wait)
-    return DutyResult(known, [message, Append(Journal.HEALTH, reported)])
+    if crashing_services:
+        text = f"Tasks keep failing in {and_list(crashing_services)}. {text}"
+    reported = Reported(
+        healthy,
+        count_to_report,
+        observation.at,
+        previous.times + 1 if count_to_report == previous.told else 1,
+    )
+    can_wait = (observation.tolerance or 0) > len(healthy) - steady_count and not alarms(cluster)
+    message = HealthChanged(
+        text, what_to_do(observation, context.limits), is_well, can_wait=can_wait
+    )
+    return DutyResult(context, [message, Append(Journal.HEALTH, reported)])
 
 
-def _deployment_handles_failure(known: LoopContext, healthy: set[str]) -> bool:
+def _deployment_handles_failure(context: LoopContext, healthy: set[str]) -> bool:
     """Whether the one unhealthy node is a new task that a running execution is dealing with.
 
     The execution waits up to ``node_seconds`` for the task, and as long again for its rollback. It
     reports both itself. After that time, or once the deployment is held, someone must be paged.
     """
-    observation = known.observation
+    observation = context.observation
     record = observation.record
-    if not (record and record.is_open and known.notes.is_followed) or observation.unlock:
+    if not (record and record.is_open and context.notes.is_followed) or observation.unlock:
         return False
-    service = min(observation.services, key=lambda service: _spare_tasks(service, healthy))
+    service = min(observation.services, key=lambda service: _count_spare_tasks(service, healthy))
     unhealthy = [task for task in service.tasks if task.arn not in healthy]
     if any(task.wanted and task.created < record.since for task in unhealthy):
         return False  # an old task has failed, and a rollback won't fix that
     new_tasks = record.suspect_tasks(service)
     ages = [observation.at - task.created for task in unhealthy if task.arn in new_tasks]
-    return max(ages, default=math.inf) < 2 * known.limits.node_seconds
+    return max(ages, default=math.inf) < 2 * context.limits.node_seconds
 
 
-def _spare_tasks(service: ServiceState, healthy: set[str]) -> int:
+def _count_spare_tasks(service: ServiceState, healthy: set[str]) -> int:
     """Return the number of healthy tasks minus the desired count."""
     return sum(task.arn in healthy for task in service.tasks) - service.desired
 
 
-def measure_tolerance(known: LoopContext) -> DutyResult:
-    """Note how many more nodes may fail. It is -1 without a quorum."""
-    observation = known.observation
+def measure_tolerance(context: LoopContext) -> DutyResult:
+    """Note how many more nodes may fail, for the tolerance metric. It's -1 without a quorum."""
+    observation = context.observation
     tolerance = -1 if lacks_quorum(observation.facts.observation) else observation.tolerance
-    return DutyResult(known.with_notes(replace(known.notes, tolerance=tolerance)))
+    return DutyResult(context.with_notes(replace(context.notes, tolerance=tolerance)))

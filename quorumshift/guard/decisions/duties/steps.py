@@ -1,4 +1,9 @@
-"""The duties that every routine shares: steps, locks, and the cluster's identity."""
+"""The duties that the guard's routines share: steps, locks, and the cluster's identity.
+
+A *step* is one change to a node, such as locking or removing it. The stored *identity* (cluster ID
+and members) lets the guard notice if a different cluster responds. ``context.next_round_seconds``
+is set once the current round of duties has acted.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +25,14 @@ from quorumshift.guard.model.journals import Identity, Journal
 from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.poll_state import PollState
 
-_LOCK_IS_OLD = "The lock is due for renewal."
+_RENEWAL_REASON = "The lock is due for renewal."
 
 
-def step_action(step: Step, known: LoopContext) -> TakeStep:
-    """Return the action for a step. Only a lock does no harm on an old observation."""
-    observation = known.observation
-    names = names_of(known.poll.labels or labels_of(observation, {}))
+def step_action(step: Step, context: LoopContext) -> TakeStep:
+    """Build the action for a step. It expires when the observation goes stale, except for a lock,
+    which is always harmless."""
+    observation = context.observation
+    names = names_of(context.poll.labels or labels_of(observation, {}))
     return TakeStep(
         step,
         observation.facts.observation,
@@ -37,95 +43,112 @@ def step_action(step: Step, known: LoopContext) -> TakeStep:
     )
 
 
-def take_step(known: LoopContext) -> DutyResult | None:
-    """Take the step of this round's decision. If the cluster would no longer be recognised
-    afterwards, store its members first."""
-    if not (step := known.decision.move.step):
+def take_step(context: LoopContext) -> DutyResult | None:
+    """Take the step that this round's decision chose. If the stored identity would no longer match
+    the cluster afterwards, store the current members first."""
+    if not (step := context.decision.move.step):
         return None
-    if not _gives_up_last_known_member(step, known):
-        return DutyResult(known, [step_action(step, known)])
-    facts = known.observation.facts
-    members = tuple(sorted(str(node.raft_id) for node in facts.observation.voters))
-    identity = identity_of(facts) or replace(known.identity or Identity(), members=members)
-    return DutyResult(known, [Append(Journal.IDENTITY, identity), step_action(step, known)])
+    if not _removes_last_known_member(step, context):
+        return DutyResult(context, [step_action(step, context)])
+    analysis = context.observation.facts
+    members = tuple(sorted(str(node.raft_id) for node in analysis.observation.voters))
+    identity = identity_of(analysis) or replace(context.identity or Identity(), members=members)
+    return DutyResult(context, [Append(Journal.IDENTITY, identity), step_action(step, context)])
 
 
-def _gives_up_last_known_member(step: Step, known: LoopContext) -> bool:
-    """Whether the step gives up the last stored member of a cluster that has no id."""
-    gives_up = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and known.limits.managed
-    if not (gives_up and known.identity) or known.identity.cluster:
+def _removes_last_known_member(step: Step, context: LoopContext) -> bool:
+    """Whether the step removes or releases the last voter that's in the stored identity. That only
+    matters for a cluster without an ID, which is recognised by its members."""
+    removes_member = step.kind in (StepKind.REMOVE, StepKind.RELEASE) and context.limits.managed
+    if not (removes_member and context.identity) or context.identity.cluster:
         return False
-    cluster = known.observation.facts.observation
-    left = [node.address for node in cluster.voters if node.raft_id in known.identity.members]
-    return left == [step.address]
+    cluster = context.observation.facts.observation
+    remaining_addresses = [
+        node.address for node in cluster.voters if node.raft_id in context.identity.members
+    ]
+    return remaining_addresses == [step.address]
 
 
-def take_shared_steps(known: LoopContext) -> DutyResult:
-    """Take the steps that are safe beside any other actor: each once, on a new observation."""
-    observation = known.observation
-    decision = decide(observation, PollState.without_execution(observation.at), known.limits)
-    known = replace(known, decision=decision, poll=decision.poll, next_round_seconds=None)
-    notes = known.notes
+def take_shared_steps(context: LoopContext) -> DutyResult:
+    """Take the steps that are safe alongside any other actor (*shared* steps). The duty repeats
+    with a fresh observation after each step, and tries no step twice."""
+    observation = context.observation
+    decision = decide(observation, PollState.without_execution(observation.at), context.limits)
+    context = replace(context, decision=decision, poll=decision.poll, next_round_seconds=None)
+    notes = context.notes
     step = decision.move.step if decision.move.shared else None
     if not step or step.kind not in notes.allowed_steps or step in notes.tried_steps:
-        return DutyResult(known)
-    tried = known.with_notes(replace(notes, tried_steps=(*notes.tried_steps, step)))
+        return DutyResult(context)
+    next_context = context.with_notes(replace(notes, tried_steps=(*notes.tried_steps, step)))
     return DutyResult(
-        tried.without(LoopContext.observation),
-        [step_action(step, known)],
+        next_context.without(LoopContext.observation),
+        [step_action(step, context)],
         then=LoopControl.SAME_DUTY,
     )
 
 
-def renew_all_locks(known: LoopContext) -> DutyResult:
-    """Renew the locks of one service after the other. That needs no node, no
-    table, and no other service."""
-    old = known.old_locks
-    if not old.tasks:
+def renew_all_locks(context: LoopContext) -> DutyResult:
+    """Renew the locks that are due, repeating for one service at a time, and then note any read
+    errors. A renewal doesn't depend on the nodes, on DynamoDB or on the other services."""
+    old_locks = context.old_locks
+    if not old_locks.tasks:
         return DutyResult(
-            known.with_notes(replace(known.notes, failed=(*known.notes.failed, *old.errors)))
+            context.with_notes(
+                replace(context.notes, failed=(*context.notes.failed, *old_locks.errors))
+            )
         )
-    (service, tasks), *others = old.tasks.items()
-    known = known.with_input(LoopContext.old_locks, replace(old, tasks=dict(others)))
+    (service, tasks), *others = old_locks.tasks.items()
+    context = context.with_input(LoopContext.old_locks, replace(old_locks, tasks=dict(others)))
     return DutyResult(
-        known,
-        [RenewLocks(tasks, node=service, why=_LOCK_IS_OLD, may_fail=True)],
+        context,
+        [RenewLocks(tasks, node=service, why=_RENEWAL_REASON, may_fail=True)],
         then=LoopControl.SAME_DUTY,
     )
 
 
-def renew_locks(known: LoopContext) -> DutyResult | None:
-    """Renew the observed locks that have run for a while, once in an invocation, and not between
-    two steps. A refusal holds nothing up: the decision sees that the locks run out."""
-    has_stepped = known.next_round_seconds is not None and known.poll.rule is not Rule.STEP_REFUSED
-    if has_stepped or known.notes.has_renewed:
+def renew_locks(context: LoopContext) -> DutyResult | None:
+    """Renew the observed locks that have at most the ``RENEW_BELOW`` share of their time left.
+
+    This happens once per invocation, and not between two steps. A refusal blocks nothing here,
+    because a later decision notices that the locks are expiring.
+    """
+    has_stepped = (
+        context.next_round_seconds is not None and context.poll.rule is not Rule.STEP_REFUSED
+    )
+    if has_stepped or context.notes.has_renewed:
         return None
-    cluster = known.observation.facts.observation
-    limit = cluster.at + known.policy.lock_minutes * 60 * RENEW_BELOW
+    cluster = context.observation.facts.observation
+    expiry_cutoff = cluster.at + context.policy.lock_minutes * 60 * RENEW_BELOW
     locked = (*our_locks(cluster), *locked_votes(cluster))
-    if not (tasks := {str(node.task) for node in locked if (node.locked_until or 0) <= limit}):
+    if not (
+        tasks := {str(node.task) for node in locked if (node.locked_until or 0) <= expiry_cutoff}
+    ):
         return None
-    known = known.with_notes(replace(known.notes, has_renewed=True))
-    return DutyResult(known, [RenewLocks(tuple(sorted(tasks)), why=_LOCK_IS_OLD, may_fail=True)])
+    context = context.with_notes(replace(context.notes, has_renewed=True))
+    return DutyResult(
+        context, [RenewLocks(tuple(sorted(tasks)), why=_RENEWAL_REASON, may_fail=True)]
+    )
 
 
-def compare_copies(known: LoopContext) -> DutyResult | None:
-    """Compare the members' copies, if the decision waits for that."""
-    if not known.decision.move.compare:
+def compare_copies(context: LoopContext) -> DutyResult | None:
+    """Compare the members' copies of the data, if the decision is waiting for that."""
+    if not context.decision.move.compare:
         return None
-    return DutyResult(known, [CompareCopies(known.observation.facts.observation)])
+    return DutyResult(context, [CompareCopies(context.observation.facts.observation)])
 
 
-def store_members(known: LoopContext) -> DutyResult | None:
-    """Store which cluster is guarded if its members have changed, but not between two steps."""
-    if known.next_round_seconds is not None or not table_answers(known):
+def store_members(context: LoopContext) -> DutyResult | None:
+    """Store the cluster's identity if its members have changed, unless this round has taken a step
+    or DynamoDB is unavailable."""
+    if context.next_round_seconds is not None or not table_answers(context):
         return None
-    identity = identity_of(known.observation.facts)
-    if not identity or identity.members == (known.identity or Identity()).members:
+    identity = identity_of(context.observation.facts)
+    if not identity or identity.members == (context.identity or Identity()).members:
         return None
-    return DutyResult(known, [Append(Journal.IDENTITY, identity, may_fail=True)])
+    return DutyResult(context, [Append(Journal.IDENTITY, identity, may_fail=True)])
 
 
-def table_answers(known: LoopContext) -> bool:
-    """Whether the table is worth a write that no step needs."""
-    return not known.poll.cache or known.now >= known.poll.cache.read_at
+def table_answers(context: LoopContext) -> bool:
+    """Whether to attempt an optional DynamoDB write. After a failure, an execution leaves the table
+    alone until ``cache.read_at``."""
+    return not context.poll.cache or context.now >= context.poll.cache.read_at

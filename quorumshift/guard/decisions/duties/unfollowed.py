@@ -1,7 +1,9 @@
-"""The duties of a reconciler towards a deployment that no execution follows.
+"""The reconciler's duties for a deployment that no execution is following.
 
-A new one gets an execution. A held one stays held, unless it fails, its locks run out, or AWS is
-going to stop its nodes. An open one whose execution has ended is an *orphan*, and is ended first.
+A new deployment gets an execution. A held deployment stays held unless it fails, its locks are
+expiring, or AWS is going to stop its nodes. A deployment that's still in progress (*open*) after
+its execution has ended is an *orphan*, and is resolved first. To *withdraw* a deployment is to
+cancel it in the services that still have their old tasks.
 
 During a hold, the guard still renews locks, removes dead voters and reports changes in fault
 tolerance. It never promotes a node that runs a bad version. If the deployment is held for another
@@ -31,10 +33,10 @@ from quorumshift.guard.model.services import Services
 _FOLLOW_REQUEST = {FOLLOW: True, "description": "started outside quorumshift"}
 
 
-def _is_unfollowed(known: LoopContext) -> bool:
-    """Whether there is a deployment, and no execution was found to follow it."""
-    observation = known.observation
-    if known.notes.is_followed or observation.missing:
+def _is_unfollowed(context: LoopContext) -> bool:
+    """Whether there's a new, held or open deployment that no execution is following."""
+    observation = context.observation
+    if context.notes.is_followed or observation.missing:
         return False
     state = observation.state
     return bool(
@@ -45,7 +47,7 @@ def _is_unfollowed(known: LoopContext) -> bool:
 # A hold
 
 
-def _hold(observation: Observation) -> DeploymentRecord | None:
+def _find_active_hold(observation: Observation) -> DeploymentRecord | None:
     """Return the held deployment, unless it only waited for a freeze that has ended."""
     record = observation.record
     if not (record and record.holds(observation.services)):
@@ -53,179 +55,207 @@ def _hold(observation: Observation) -> DeploymentRecord | None:
     return None if record.frozen and not observation.frozen else record
 
 
-def _hold_to_judge(known: LoopContext) -> DeploymentRecord | None:
-    """Return the held deployment if this run may end its hold."""
-    may_end = known.invocation.is_scheduled and not known.observation.unlock
-    return _hold(known.observation) if may_end and _is_unfollowed(known) else None
+def _find_hold_to_review(context: LoopContext) -> DeploymentRecord | None:
+    """Return the held deployment if this run may end its hold. Only a scheduled run may, and not
+    while the operator has unlocked nodes."""
+    may_end = context.invocation.is_scheduled and not context.observation.unlock
+    return _find_active_hold(context.observation) if may_end and _is_unfollowed(context) else None
 
 
-def _seems_to_fail(record: DeploymentRecord, known: LoopContext) -> bool:
-    """Whether the first observation speaks against a version that is held without a fault."""
+def _seems_to_fail(record: DeploymentRecord, context: LoopContext) -> bool:
+    """Whether the first observation shows a failure in a version that was held for another
+    reason."""
     return record.only_waits and bool(
-        why_held_version_fails(known.observation, record, known.limits)
+        why_held_version_fails(context.observation, record, context.limits)
     )
 
 
-def wait_to_confirm_failure(known: LoopContext) -> DutyResult | None:
-    """Wait before the nodes of a failing hold are asked again. One reply may have been lost."""
-    record = _hold_to_judge(known)
+def wait_to_confirm_failure(context: LoopContext) -> DutyResult | None:
+    """If a held version seems to be failing, pause before ``end_hold`` observes it again. A single
+    reply may just have been lost."""
+    record = _find_hold_to_review(context)
     return (
-        DutyResult(known, sleep=pacing.IDLE) if record and _seems_to_fail(record, known) else None
+        DutyResult(context, sleep=pacing.IDLE)
+        if record and _seems_to_fail(record, context)
+        else None
     )
 
 
-def end_hold(known: LoopContext) -> DutyResult | None:
-    """Roll a held deployment back, or withdraw it, if it cannot stay held."""
-    if not (record := _hold_to_judge(known)):
+def end_hold(context: LoopContext) -> DutyResult | None:
+    """Roll a held deployment back, or withdraw it, if it can't stay held: a second observation
+    confirms that it's failing, its locks are expiring, or maintenance can't wait."""
+    if not (record := _find_hold_to_review(context)):
         return None
-    if _seems_to_fail(record, known) and (
-        why := why_held_version_fails(known.second_observation, record, known.limits)
+    if _seems_to_fail(record, context) and (
+        why := why_held_version_fails(context.second_observation, record, context.limits)
     ):
-        notes = replace(known.notes, hold_ends_because=why)
-        return DutyResult(known.with_notes(notes), change=FailureDetected(record.id, why))
-    event = _event_against_hold(record, known)
-    if event is None or known.limits.roll_back_others is False:
+        notes = replace(context.notes, hold_ends_because=why)
+        return DutyResult(context.with_notes(notes), change=FailureDetected(record.id, why))
+    event = _find_event_ending_hold(record, context)
+    if event is None or context.limits.roll_back_others is False:
         return None
-    if record.rolls_back:  # it only needs an execution again
-        return DutyResult(_with_hold_rolled_back(known, record, event.why))
-    if not _changes_services(event, known):
+    if record.rolls_back:  # a held rollback only needs a new execution
+        return DutyResult(_note_hold_rollback(context, record, event.why))
+    if not _would_change_services(event, context):
         return None
     return DutyResult(
-        known.with_notes(replace(known.notes, hold_ends_because=event.why)), change=event
+        context.with_notes(replace(context.notes, hold_ends_because=event.why)), change=event
     )
 
 
-def _event_against_hold(
-    record: DeploymentRecord, known: LoopContext
+def _find_event_ending_hold(
+    record: DeploymentRecord, context: LoopContext
 ) -> Expiring | FailureDetected | None:
-    """Return the event for locks that run out, or for maintenance that cannot wait. The first
-    observation is from before the locks were renewed."""
-    if why_locks_run_out(known.observation) and (
-        why := why_locks_run_out(known.second_observation)
+    """Return the event for expiring locks, or for maintenance that can't wait. The first
+    observation predates this run's lock renewal, so a second one must confirm that the locks are
+    expiring."""
+    if why_locks_run_out(context.observation) and (
+        why := why_locks_run_out(context.second_observation)
     ):
         return Expiring(record.id, why)
-    if why := known.urgent_maintenance:
+    if why := context.urgent_maintenance:
         return FailureDetected(record.id, why, urgent=True, blameless=True)
     return None
 
 
-def _changes_services(event: Event, known: LoopContext) -> bool:
+def _would_change_services(event: Event, context: LoopContext) -> bool:
     """Whether the event would lead to a rollback or a withdrawal."""
-    state = known.observation.state
-    situation = known.limits.situation(known.observation.services, known.now)
-    outcome = transitions.advance(state, event, situation)
-    if outcome.rolls_back:  # only then is the registry asked
-        outcome = transitions.advance(state, event, replace(situation, image_gone=known.image_gone))
+    state = context.observation.state
+    transition_context = context.limits.situation(context.observation.services, context.now)
+    outcome = transitions.advance(state, event, transition_context)
+    if outcome.rolls_back:  # only now check the registry, in case the old image is gone
+        outcome = transitions.advance(
+            state, event, replace(transition_context, image_gone=context.image_gone)
+        )
     return outcome.rolls_back or bool(outcome.withdraws)
 
 
-def report_end_of_hold(known: LoopContext) -> DutyResult | None:
-    """Say what has become of the hold."""
-    why = known.notes.hold_ends_because
-    applied = known.applied
-    before = known.observation.record
-    if not (why and applied and before and (record := applied.state.record)):
+def report_end_of_hold(context: LoopContext) -> DutyResult | None:
+    """Report what ``end_hold`` did: the deployment is rolling back, was withdrawn, or has failed
+    and stays held."""
+    why = context.notes.hold_ends_because
+    applied = context.applied
+    previous_record = context.observation.record
+    if not (why and applied and previous_record and (record := applied.state.record)):
         return None
     if applied.rolls_back:
-        return DutyResult(_with_hold_rolled_back(known, record, why))
+        return DutyResult(_note_hold_rollback(context, record, why))
     if applied.withdrawn:
         text = (
             f"Deployment {record.id} is still held, and was withdrawn from "
             f"{and_list(applied.withdrawn)} because {why}. The existing tasks keep running, and "
             "will be updated when the deployment resumes."
         )
-        return DutyResult(known.with_news(text))
-    is_condemned = record.status is RecordStatus.HELD and record.ended_by is not before.ended_by
-    return DutyResult(known.with_news(_held_text(record))) if is_condemned else None
+        return DutyResult(context.with_news(text))
+    has_newly_failed = (
+        record.status is RecordStatus.HELD and record.ended_by is not previous_record.ended_by
+    )
+    return DutyResult(context.with_news(_describe_hold(record))) if has_newly_failed else None
 
 
-def _with_hold_rolled_back(known: LoopContext, record: DeploymentRecord, why: str) -> LoopContext:
-    """Note that the hold needs an execution for its rollback, and say so."""
-    known = known.with_notes(replace(known.notes, hold_goes_back=True))
-    return known.with_news(
+def _note_hold_rollback(context: LoopContext, record: DeploymentRecord, why: str) -> LoopContext:
+    """Note that the held deployment needs an execution for its rollback, and tell the operator."""
+    context = context.with_notes(replace(context.notes, hold_goes_back=True))
+    return context.with_news(
         f"Deployment {record.id} was held, and is now rolling back because {why}."
     )
 
 
-def _held_text(record: DeploymentRecord) -> str:
-    """Say why a deployment is held, and how that ends."""
-    return f"Deployment {record.id} is held: {record.message.rstrip('. ')}. Next: {record.explain_hold_options()}."
+def _describe_hold(record: DeploymentRecord) -> str:
+    """Explain why a deployment is held, and how to end the hold."""
+    return (
+        f"Deployment {record.id} is held: {record.message.rstrip('. ')}. "
+        f"Next: {record.explain_hold_options()}."
+    )
 
 
 # A new execution
 
 
-def _may_start(known: LoopContext) -> bool:
-    """Whether a deployment needs an execution, and none runs. One that was refused or skipped may
-    be newer than one that runs."""
-    if not _is_unfollowed(known) or (_hold(known.observation) and not known.notes.hold_goes_back):
-        return False
-    return not (known.last_deploy.running or known.running_deploy.running)
-
-
-def end_orphan(known: LoopContext) -> DutyResult:
-    """End an open deployment whose execution has ended without doing so."""
-    known = replace(known, applied=None)
-    record = known.observation.record
-    if not (record and record.is_open and _may_start(known)) or is_followed_by(
-        record, known.owner, known.now
+def _may_start_execution(context: LoopContext) -> bool:
+    """Whether a deployment needs an execution, and none is running. Checking the latest execution
+    isn't enough, because a refused or skipped one may be newer than one that's still running."""
+    if not _is_unfollowed(context) or (
+        _find_active_hold(context.observation) and not context.notes.hold_goes_back
     ):
-        return DutyResult(known)
-    newest = known.newest_state.record
+        return False
+    return not (context.last_deploy.running or context.running_deploy.running)
+
+
+def end_orphan(context: LoopContext) -> DutyResult:
+    """Apply the ``Orphaned`` event to a deployment that its execution has left open. ``applied`` is
+    cleared first, so that ``report_orphan`` only sees this duty's result."""
+    context = replace(context, applied=None)
+    record = context.observation.record
+    if not (record and record.is_open and _may_start_execution(context)) or is_followed_by(
+        record, context.owner, context.now
+    ):
+        return DutyResult(context)
+    newest = context.newest_state.record
     if newest is None or (newest.id, newest.status) != (record.id, record.status):
-        return DutyResult(
-            known.with_input(LoopContext.state, known.newest_state)
-        )  # it has just done so
+        # The execution updated the record after our first read, so it isn't an orphan.
+        return DutyResult(context.with_input(LoopContext.state, context.newest_state))
     event = Orphaned(
-        record.id, known.owner.succeeded, needs_new_tasks=needs_new_tasks(known.observation)
+        record.id, context.owner.succeeded, needs_new_tasks=needs_new_tasks(context.observation)
     )
-    return DutyResult(known, change=event)
+    return DutyResult(context, change=event)
 
 
-def report_orphan(known: LoopContext) -> DutyResult | None:
-    """Say so if the orphan is held or rolled back."""
-    if not (known.applied and (record := known.applied.state.record)):
+def report_orphan(context: LoopContext) -> DutyResult | None:
+    """Adopt the state that ``end_orphan`` stored, and report if the orphan is held or rolling
+    back."""
+    if not (context.applied and (record := context.applied.state.record)):
         return None
-    known = known.with_input(LoopContext.state, known.applied.state)
+    context = context.with_input(LoopContext.state, context.applied.state)
     if record.status is RecordStatus.HELD:
-        known = known.with_news(_held_text(record))
+        context = context.with_news(_describe_hold(record))
     if record.status is RecordStatus.ROLLING_BACK:
-        known = known.with_news(
+        context = context.with_news(
             f"Deployment {record.id} is rolling back because {transitions.ORPHANED}."
         )
-    return DutyResult(known)
+    return DutyResult(context)
 
 
-def start_following(known: LoopContext) -> DutyResult | None:
-    """Start an execution for what ECS deploys. Only the schedule repeats one that has failed."""
-    if not _may_start(known):
+def start_following(context: LoopContext) -> DutyResult | None:
+    """Start an execution to follow what ECS is deploying. If an execution has already tried to
+    follow the same deployments, only a scheduled run retries, once ECS's view has caught up."""
+    if not _may_start_execution(context):
         return None
-    record = known.state.record
-    was_open = known.observation.state.has_open_deployment
+    record = context.state.record
+    was_open = context.observation.state.has_open_deployment
     if was_open and record and record.status is RecordStatus.HELD:
         return None
     services = (
-        known.services if was_open or known.notes.hold_goes_back else known.observation.services
+        context.services
+        if was_open or context.notes.hold_goes_back
+        else context.observation.services
     )
-    last = known.last_deploy
-    may_repeat = known.invocation.is_scheduled and known.now - (last.stopped or 0.0) >= LAG_SECONDS
-    changed = known.state.changed(services)
-    if not changed or (_has_followed(last, record, services) and not may_repeat):
+    last_execution = context.last_deploy
+    may_repeat = (
+        context.invocation.is_scheduled
+        and context.now - (last_execution.stopped or 0.0) >= LAG_SECONDS
+    )
+    changed = context.state.changed(services)
+    if not changed or (_has_followed(last_execution, record, services) and not may_repeat):
         return None
     why = f"ECS is deploying {and_list([*changed])}."
     return DutyResult(
-        known, [StartExecution(Machine.DEPLOY, last.name, FOLLOW, _FOLLOW_REQUEST, why=why)]
+        context,
+        [StartExecution(Machine.DEPLOY, last_execution.name, FOLLOW, _FOLLOW_REQUEST, why=why)],
     )
 
 
-def _has_followed(last: LastExecution, record: DeploymentRecord | None, services: Services) -> bool:
-    """Whether the execution ``last`` was started to follow the primary deployments of now."""
-    if not last.name.startswith(f"{FOLLOW}-"):
+def _has_followed(
+    last_execution: LastExecution, record: DeploymentRecord | None, services: Services
+) -> bool:
+    """Whether the last execution was started to follow the current primary deployments. Each must
+    be that execution's target or, in a service without a target, predate the execution."""
+    if not last_execution.name.startswith(f"{FOLLOW}-"):
         return False
-    own = record.targets if record and record.id == id_for(last.arn) else {}
+    targets = record.targets if record and record.id == id_for(last_execution.arn) else {}
     return all(
-        service.primary.id == own[service.name].id
-        if service.name in own
-        else service.primary.at <= last.started
+        service.primary.id == targets[service.name].id
+        if service.name in targets
+        else service.primary.at <= last_execution.started
         for service in services
     )

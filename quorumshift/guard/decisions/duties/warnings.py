@@ -1,4 +1,7 @@
-"""The messages about a deployment that waits. An execution sends each of them once."""
+"""The messages about a deployment that is waiting. An execution sends each of them once.
+
+Most are skipped if the current round has already acted, which sets ``context.next_round_seconds``.
+"""
 
 from __future__ import annotations
 
@@ -33,159 +36,182 @@ _LAST_RESORT = (
     "so the data would be lost."
 )
 
-_WAITS = (("Terraform", 20), ("CloudFormation", 180))
-"""Who may wait for a steady state, and for how many minutes by default (the AWS provider's
-``aws_ecs_service``, "Timeouts"; ECS Developer Guide, "Task scale-in protection")."""
+_TOOL_TIMEOUT_MINUTES = (("Terraform", 20), ("CloudFormation", 180))
+"""How long each tool waits for a steady state by default (the AWS provider's ``aws_ecs_service``,
+"Timeouts"; ECS Developer Guide, "Task scale-in protection")."""
 
-_NEARLY = 0.75
-"""After this share of a tool's timeout it is announced, however fast the nodes have been."""
+_WARN_AT_TIMEOUT_FRACTION = 0.75
+"""Warn after this share of a tool's timeout, however fast the nodes have been so far."""
 
 
 def _notify_once(
-    known: LoopContext, key: str, headline: Headline, text: str, pause: ApprovalPoint | None = None
+    context: LoopContext,
+    key: str,
+    headline: Headline,
+    text: str,
+    approval: ApprovalPoint | None = None,
 ) -> DutyResult:
-    return reminders.send_once(known, key, Waits(known.poll.deployment.id, headline, text, pause))
+    """Send a message that the deployment is waiting, unless this execution has already used
+    ``key``."""
+    return reminders.send_once(
+        context, key, Waits(context.poll.deployment.id, headline, text, approval)
+    )
 
 
-def ask_for_approval(known: LoopContext) -> DutyResult | None:
-    """Store the question of an approval that is due, and send it."""
-    if not (pause := known.decision.ask) or known.next_round_seconds is not None:
+def ask_for_approval(context: LoopContext) -> DutyResult | None:
+    """If an approval is due, store the request with the deployment's checks and notify the
+    operator."""
+    if not (approval := context.decision.ask) or context.next_round_seconds is not None:
         return None
-    text = f"Waiting for your approval {place_of(pause)}."
-    question = HookResult(f"Pause {pause.name}", True, text, {pause.asks: ""})
-    poll = replace(known.poll, checks=(*known.poll.checks, question))
-    plan = _notify_once(
-        replace(known, poll=poll),
-        pause.name,
+    text = f"Waiting for your approval {place_of(approval)}."
+    request = HookResult(f"Pause {approval.name}", True, text, {approval.asks: ""})
+    poll = replace(context.poll, checks=(*context.poll.checks, request))
+    result = _notify_once(
+        replace(context, poll=poll),
+        approval.name,
         Headline(Event.APPROVAL, "waits for your approval"),
         text,
-        pause,
+        approval,
     )
-    return replace(plan, actions=[AddEvidence(poll.deployment.id, question), *plan.actions])
+    return replace(result, actions=[AddEvidence(poll.deployment.id, request), *result.actions])
 
 
-def warn_of_gate(known: LoopContext) -> DutyResult | None:
-    """Report that a freeze or a failed snapshot holds the deployment."""
-    record = known.decision.state.record
-    if not record or known.next_round_seconds is not None:
+def warn_of_gate(context: LoopContext) -> DutyResult | None:
+    """Report that a freeze or a failed snapshot is blocking the deployment. A snapshot that only
+    needs refreshing isn't reported until that has been tried."""
+    record = context.decision.state.record
+    if not record or context.next_round_seconds is not None:
         return None
-    if known.poll.rule is Rule.FREEZE:
+    if context.poll.rule is Rule.FREEZE:
         return _notify_once(
-            known,
+            context,
             FROZEN,
             Headline(Event.DELAYED, "paused"),
-            f"{known.observation.frozen}. The deployment will continue when the freeze ends.",
+            f"{context.observation.frozen}. The deployment will continue when the freeze ends.",
         )
-    snapshot = known.invocation.snapshot
+    snapshot = context.invocation.snapshot
     is_first_try = (
-        snapshot and not snapshot.error and known.invocation.first.rule is not Rule.SNAPSHOT
+        snapshot and not snapshot.error and context.invocation.first.rule is not Rule.SNAPSHOT
     )
-    if known.poll.rule is Rule.SNAPSHOT and not is_first_try:
+    if context.poll.rule is Rule.SNAPSHOT and not is_first_try:
         text = f"{record.lacks_snapshot.rstrip('. ')}. Next: {WITHOUT_SNAPSHOT}."
-        return _notify_once(known, "snapshot", Headline(Event.WAITS, "waits for a snapshot"), text)
+        return _notify_once(
+            context, "snapshot", Headline(Event.WAITS, "waits for a snapshot"), text
+        )
     return None
 
 
-def warn_of_tool_timeout(known: LoopContext) -> DutyResult | None:
-    """Notify before the tool that may have started the deployment stops waiting for it."""
-    poll = known.poll
-    record = known.decision.state.record
+def warn_of_tool_timeout(context: LoopContext) -> DutyResult | None:
+    """Warn if an external deployment is likely to outlast Terraform's or CloudFormation's timeout.
+    The guard doesn't know which tool started it, so each tool gets its own warning."""
+    poll = context.poll
+    record = context.decision.state.record
     if (
         not (record and record.started_externally and poll.memory.left)
         or record.rolls_back
-        or known.next_round_seconds is not None
+        or context.next_round_seconds is not None
     ):
         return None
-    taken = poll.at - min(
+    elapsed = poll.at - min(
         (target.at for target in record.own_targets.values()), default=record.began
     )
-    expected = max(_expected_seconds(poll, taken, known.limits), taken / _NEARLY)
-    for tool, minutes in _WAITS:
-        if expected >= minutes * 60 > taken and tool not in poll.memory.notified:
+    expected = max(
+        _estimate_total_seconds(poll, elapsed, context.limits), elapsed / _WARN_AT_TIMEOUT_FRACTION
+    )
+    for tool, minutes in _TOOL_TIMEOUT_MINUTES:
+        if expected >= minutes * 60 > elapsed and tool not in poll.memory.notified:
             text = (
-                f"If you deployed with {tool}, it may time out in {minutes - taken / 60:.0f} "
+                f"If you deployed with {tool}, it may time out in {minutes - elapsed / 60:.0f} "
                 f"minutes, and {nodes_are(poll.memory.left)} still waiting to be replaced. The "
                 "guard will keep protecting the cluster, even during a rollback."
             )
             return replace(
-                _notify_once(known, tool, Headline(Event.DELAYED, "takes long"), text),
+                _notify_once(context, tool, Headline(Event.DELAYED, "takes long"), text),
                 then=LoopControl.SAME_DUTY,
             )
     return None
 
 
-def _expected_seconds(poll: PollState, taken: float, limits: GuardSettings) -> float:
-    """Estimate the whole deployment from the nodes so far, which have ``taken`` so long."""
-    memory = poll.memory
-    if not memory.checked:
-        return taken
-    baked = min(limits.bake_seconds, poll.at - memory.bake.since) if memory.bake else 0
-    return taken + (taken - baked) * memory.left / len(memory.checked)
+def _estimate_total_seconds(poll: PollState, elapsed: float, settings: GuardSettings) -> float:
+    """Estimate the deployment's total duration from the average time per node replaced so far
+    (``history.checked``). The bake isn't repeated for each node, so it's left out of the average.
+    """
+    history = poll.memory
+    if not history.checked:
+        return elapsed
+    bake_seconds = min(settings.bake_seconds, poll.at - history.bake.since) if history.bake else 0
+    return elapsed + (elapsed - bake_seconds) * history.left / len(history.checked)
 
 
-def warn_of_outage(known: LoopContext) -> DutyResult | None:
-    """Say what to do if the locks keep the deployment from nodes that are down."""
-    poll = known.poll
-    observation = known.observation
-    if poll.memory.down_since is None or observation.unlock or known.next_round_seconds is not None:
+def warn_of_outage(context: LoopContext) -> DutyResult | None:
+    """Tell the operator what to do if so many nodes are down that the guard can't unlock any. The
+    outage must have lasted ``OUTAGE_SECONDS`` since it began or a node was last released."""
+    poll = context.poll
+    observation = context.observation
+    if (
+        poll.memory.down_since is None
+        or observation.unlock
+        or context.next_round_seconds is not None
+    ):
         return None
-    releases = (step.at for step in poll.steps if step.kind is StepKind.RELEASE)
-    if observation.at - max((poll.memory.down_since, *releases)) < OUTAGE_SECONDS:
+    release_times = (step.at for step in poll.steps if step.kind is StepKind.RELEASE)
+    if observation.at - max((poll.memory.down_since, *release_times)) < OUTAGE_SECONDS:
         return None
-    outage = find_static_outage(observation, known.limits)
+    outage = find_static_outage(observation, context.limits)
     awaits_new_tasks = not poll.memory.left and (not outage or may_end_soon(observation))
-    if awaits_new_tasks or not (advice := next_step(observation, known.limits)):
+    if awaits_new_tasks or not (advice := next_step(observation, context.limits)):
         return None
     key = f"down {outage.waiting if outage else ()}"
-    if is_start_overdue(observation):  # then the advice is another
+    if is_start_overdue(observation):  # the advice changes, so send a new message
         key += " overdue"
-    if key != known.notes.outage:  # one observation may have missed the replies
-        return DutyResult(known.with_notes(replace(known.notes, outage=key)))
-    down = (
+    if key != context.notes.outage:  # replies can get lost, so wait until it's seen twice
+        return DutyResult(context.with_notes(replace(context.notes, outage=key)))
+    summary = (
         outage.text(observation.services)
         if outage
         else "Too few voters are responding to form a quorum."
     )
-    text = f"{down} The guard cannot safely unlock any node. Next: {advice}."
-    if known.limits.managed:
+    text = f"{summary} The guard cannot safely unlock any node. Next: {advice}."
+    if context.limits.managed:
         text += f" {_LAST_RESORT}"
     headline = Headline(Event.OUTAGE, "waits for nodes that are unreachable or not ready")
-    return _notify_once(known, key, headline, text)
+    return _notify_once(context, key, headline, text)
 
 
-def warn_of_blocked_fix(known: LoopContext) -> DutyResult | None:
+def warn_of_blocked_fix(context: LoopContext) -> DutyResult | None:
     """Report a rule that delays the deployment while the cluster rejects writes."""
-    poll = known.poll
-    if not (poll.unblock and (causes := alarms(known.observation.facts.observation))):
+    poll = context.poll
+    if not (poll.unblock and (causes := alarms(context.observation.facts.observation))):
         return None
     text = f"{causes[0]} {poll.waits_for.rstrip('. ')}. Next: {poll.unblock}."
-    return _notify_once(known, poll.unblock, Headline(Event.WAITS, "waits"), text)
+    return _notify_once(context, poll.unblock, Headline(Event.WAITS, "waits"), text)
 
 
-def warn_of_delay(known: LoopContext) -> DutyResult | None:
-    """Report a node that takes longer than it may, while nothing speaks against the version."""
-    poll = known.poll
-    memory = poll.memory
-    has_moved_on = known.next_round_seconds == 0
-    if has_moved_on or not is_late(memory, poll.at, known.limits):
+def warn_of_delay(context: LoopContext) -> DutyResult | None:
+    """Report a deployment that has made no progress for ``deployment.node_minutes`` although its
+    version hasn't failed: a node is still loading its data, or a rule is blocking the next step."""
+    poll = context.poll
+    history = poll.memory
+    has_moved_on = context.next_round_seconds == 0
+    if has_moved_on or not is_late(history, poll.at, context.limits):
         return None
-    minutes = known.limits.node_seconds // 60
-    is_slow = poll.at - (memory.awaited_since or poll.at) >= known.limits.node_seconds
-    if memory.loading and is_loading(memory, poll.at) and is_slow:
+    minutes = context.limits.node_seconds // 60
+    is_slow = poll.at - (history.awaited_since or poll.at) >= context.limits.node_seconds
+    if history.loading and is_loading(history, poll.at) and is_slow:
         text = (
-            f"{memory.loading.address} is still loading its data after {minutes} minutes. The "
+            f"{history.loading.address} is still loading its data after {minutes} minutes. The "
             "deployment will keep waiting, because a restart would start the load over. If this "
             "is normal for your cluster, increase deployment.node_minutes."
         )
         return _notify_once(
-            known, "loading", Headline(Event.WAITS, "waits for a node that loads"), text
+            context, "loading", Headline(Event.WAITS, "waits for a node that loads"), text
         )
-    if memory.awaited_since or memory.down_since or poll.rule is Rule.SNAPSHOT:
-        return None  # a verdict follows, or another message has said it
-    title = "can spare no node" if awaits_spare(poll, known.observation) else "waits"
+    if history.awaited_since or history.down_since or poll.rule is Rule.SNAPSHOT:
+        return None  # the version is about to be assessed, or another message covers this
+    title = "can spare no node" if awaits_spare(poll, context.observation) else "waits"
     rule = f" by the {poll.rule} rule" if poll.rule else ""
     advice = (
-        next_step(known.observation, known.limits)
+        next_step(context.observation, context.limits)
         or "fix the problem that is blocking the deployment"
     )
     text = (
@@ -193,4 +219,4 @@ def warn_of_delay(known: LoopContext) -> DutyResult | None:
         "minutes. It will continue automatically once unblocked, or be held if it times out. "
         f"Next: {advice}."
     )
-    return _notify_once(known, f"{title} {memory.left}", Headline(Event.WAITS, title), text)
+    return _notify_once(context, f"{title} {history.left}", Headline(Event.WAITS, title), text)
