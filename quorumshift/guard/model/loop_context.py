@@ -49,17 +49,17 @@ class LazyInput(Generic[T]):
         self.name = name
 
     @overload
-    def __get__(self, known: None, owner: type) -> Self: ...
+    def __get__(self, context: None, owner: type) -> Self: ...
 
     @overload
-    def __get__(self, known: LoopContext, owner: type) -> T: ...
+    def __get__(self, context: LoopContext, owner: type) -> T: ...
 
-    def __get__(self, known: LoopContext | None, owner: type) -> Any:
-        if known is None:
+    def __get__(self, context: LoopContext | None, owner: type) -> Any:
+        if context is None:
             return self
-        if self.name not in known.inputs:
+        if self.name not in context.inputs:
             raise InputNotLoaded(self.name)
-        return known.inputs[self.name]
+        return context.inputs[self.name]
 
 
 @dataclass(frozen=True, slots=True)

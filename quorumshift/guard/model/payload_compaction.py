@@ -25,7 +25,8 @@ _RESULT_PATHS = (("deployment",), ("observation",), ("stop",), ("rollback", "pol
 """The paths of the results that contain a cache, in the order in which their states run."""
 _LARGE_RECORD_KEYS = ("versions", "tried", "targets")
 _VERSION_KEYS = ("versions", "tried", "withdrawn")
-_WHOLE, _CHANGES = "cache", "cacheChanges"
+_FULL_CACHE_KEY = "cache"
+_PARTIAL_CACHE_KEY = "cacheChanges"
 _OMITTED_KEYS = "asBefore"
 _IMAGES_OF = "imagesOf"
 _MAX_SERVICES_WITHOUT_SHARING = 9
@@ -50,7 +51,8 @@ def pack(cache: Cache, data: Json, result_key: str) -> dict[str, Any]:
     for key in _VERSION_KEYS:
         if len(record.get(key, ())) > _MAX_SERVICES_WITHOUT_SHARING:
             record[key] = _share_images(record[key])
-    return {_CHANGES if packed[_OMITTED_KEYS] and not cache.record.is_finished else _WHOLE: packed}
+    must_hide_from_old_cli = packed[_OMITTED_KEYS] and not cache.record.is_finished
+    return {_PARTIAL_CACHE_KEY if must_hide_from_old_cli else _FULL_CACHE_KEY: packed}
 
 
 def pack_poll(poll: PollState, data: Json, result_key: str) -> dict[str, Any]:
@@ -61,7 +63,8 @@ def pack_poll(poll: PollState, data: Json, result_key: str) -> dict[str, Any]:
         poll = replace(
             poll, memory=replace(poll.memory, targets={}, voters=(), voted={}, inherited=())
         )
-        cache = cache and replace(cache, tasks={}, counts={})
+        if cache:
+            cache = replace(cache, tasks={}, counts={})
     return {
         **to_json(replace(poll, cache=None)),
         **(pack(cache, data, result_key) if cache else {}),
@@ -74,7 +77,8 @@ def _unpack_cache_before(data: Json, result_key: str) -> Json:
     cache: Json = {}
     for path in takewhile(lambda path: path[0] != result_key, _RESULT_PATHS):
         state_result = functools.reduce(get_mapping, path, data)
-        if packed := get_mapping(state_result, _CHANGES) or get_mapping(state_result, _WHOLE):
+        partial = get_mapping(state_result, _PARTIAL_CACHE_KEY)
+        if packed := partial or get_mapping(state_result, _FULL_CACHE_KEY):
             record = dict(packed["record"])
             record |= {key: _restore_images(record[key]) for key in _VERSION_KEYS if key in record}
             record |= {key: cache["record"][key] for key in packed.get(_OMITTED_KEYS, ())}

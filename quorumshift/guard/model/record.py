@@ -164,11 +164,9 @@ class DeploymentRecord(KeepsUnknownKeys):
     @property
     def rollback_targets(self) -> Mapping[str, EcsDeploymentRef]:
         """The deployments that lead back to the good version."""
-        return (
-            {**self.rollback_deployments, **self.targets}
-            if self.restores
-            else self.rollback_deployments
-        )
+        if self.restores:
+            return {**self.rollback_deployments, **self.targets}
+        return self.rollback_deployments
 
     def shown_targets(self, services: Services) -> dict[str, EcsDeploymentRef]:
         """Return the targets that ECS shows as their service's primary deployment."""
@@ -182,7 +180,8 @@ class DeploymentRecord(KeepsUnknownKeys):
         """Return the targets whose failures count against the version that is being deployed. A
         failing rollback that this execution has taken over says nothing about that version."""
         targets = dict(self.forward_targets) if self.status is RecordStatus.RUNNING else {}
-        for service in select(services, dict(targets.items() & self.rollback_deployments.items())):
+        adopted_rollbacks = dict(targets.items() & self.rollback_deployments.items())
+        for service in select(services, adopted_rollbacks):
             if self.is_back(service):
                 del targets[service.name]
         return targets
@@ -382,9 +381,9 @@ class DeploymentRecord(KeepsUnknownKeys):
         running tasks are known, it's enough that ECS has finished deploying."""
         tasks = [(service.name, task) for service in services for task in service.wanted]
         has_old_task = any(not self.good(name).differs(task.version) for name, task in tasks)
-        return self.metadata.irreversible and not (
-            has_old_task if tasks else find_unfinished_deployments(services)
-        )
+        if not self.metadata.irreversible:
+            return False
+        return not has_old_task if tasks else not find_unfinished_deployments(services)
 
     def mark_tasks(
         self, service_tasks: Sequence[ServiceTasks], services: Services

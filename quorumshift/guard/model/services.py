@@ -27,6 +27,8 @@ UNFOLLOWED = "ecs-svc-"
 SETUP = "setup"
 """The name under which a change to a service's setup is listed among the edited settings."""
 _FAILED = ") deployment failed: "
+_SHORT_DIGEST_LENGTH = 19
+"""``sha256:`` and twelve hex digits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -264,12 +266,9 @@ class ServiceState:
         """Return why ECS's circuit breaker or alarms failed this deployment, or an empty string."""
         for described in self._deployments:
             if described["id"] == deployment:
-                failed = described.get("rolloutState") == "FAILED"
-                return (
-                    str(described.get("rolloutStateReason") or "ECS gave no reason")
-                    if failed
-                    else ""
-                )
+                if described.get("rolloutState") != "FAILED":
+                    return ""
+                return str(described.get("rolloutStateReason") or "ECS gave no reason")
         # ECS stops listing a deployment that has no tasks, but the events still mention it.
         prefix = f"(deployment {deployment}{_FAILED}"
         messages = (str(event.get("message")) for event in self.events)
@@ -387,15 +386,15 @@ def running_text(services: Services, healthy: Collection[str] | None) -> str:
     versions = serving(services, healthy)
     digests = {version.images[0].digest if version.images else "" for version in versions}
     tagged_revisions = {version.revision for version in versions if version.digest_of_tag}
-    shared_digest = f" at {min(digests)[:19]}" if len(digests) == 1 < len(tagged_revisions) else ""
+    is_shared = len(digests) == 1 and len(tagged_revisions) > 1
+    shared_digest = f" at {min(digests)[:_SHORT_DIGEST_LENGTH]}" if is_shared else ""
 
-    def name(version: Version) -> str:
-        """Return a version's name, with the digest of its tag."""
+    def format_version(version: Version) -> str:
         revision = arn_suffix(version.revision)
-        digest = version.digest_of_tag
-        return f"{revision} at {digest[:19]}" if digest and not shared_digest else revision
+        digest = version.digest_of_tag[:_SHORT_DIGEST_LENGTH]
+        return f"{revision} at {digest}" if digest and not shared_digest else revision
 
-    counts = sorted(Counter(map(name, versions)).items())
+    counts = sorted(Counter(map(format_version, versions)).items())
     descriptions = [f"{version} ({counted(count, 'task')})" for version, count in counts]
     return (
         f"Now running: {and_list(descriptions)}{shared_digest}"

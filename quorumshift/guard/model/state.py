@@ -161,7 +161,9 @@ class GuardState(KeepsUnknownKeys):
             *(record.held_at if record else ()),
             *(version.deployment for version in self.good.values()),
         }
-        for service in (service for service in services if service.primary.id not in known_ids):
+        for service in services:
+            if service.primary.id in known_ids:
+                continue
             has_no_running_task = service.tasks and not any(task.started for task in service.wanted)
             if (record and self.has_failed_late) or (has_no_running_task and service.desired):
                 targets[service.name] = service.primary
@@ -228,7 +230,8 @@ class GuardState(KeepsUnknownKeys):
     def _setups_to_keep(self, services: Services) -> dict[str, str]:
         """Return the setups of the stored versions and of the services, by fingerprint."""
         stored_versions = [self.good, *(entry.versions for entry in self.earlier)]
-        stored_versions += [self.record.versions, self.record.withdrawn] if self.record else []
+        if self.record:
+            stored_versions += [self.record.versions, self.record.withdrawn]
         needed = {version.setup for versions in stored_versions for version in versions.values()}
         stored_setups = {key: setup for key, setup in self.setups.items() if key in needed}
         return stored_setups | {service.version.setup: service.setup for service in services}
@@ -248,7 +251,8 @@ class GuardState(KeepsUnknownKeys):
             record.is_open or record.holds(services) or find_unfinished_deployments(services)
         )
         unfinished = record if record and under_way and not record.is_finished else None
-        stored = stored or (unfinished.versions.get(service.name) if unfinished else None)
+        if not stored and unfinished:
+            stored = unfinished.versions.get(service.name)
         revision = stored.revision if stored else service.serving
         suspects = unfinished.suspects if unfinished else ()
         tasks = [

@@ -21,7 +21,8 @@ from quorumshift.domain.serialization import KeepsUnknownKeys, read_fields
 from quorumshift.domain.text import and_list
 from quorumshift.guard.model.services import Services, ServiceState, ServiceTasks
 
-TAG, WHO_TAG = "quorumshift:unlocked", "quorumshift:unlocked-by"
+TAG = "quorumshift:unlocked"
+WHO_TAG = "quorumshift:unlocked-by"
 ENDED = "until:0 tasks:all"
 """The value of ``TAG`` that ends an unlock early."""
 ID_LENGTH = 8
@@ -92,7 +93,7 @@ class Unlock(KeepsUnknownKeys):
     def text(self) -> str:
         """Who has unlocked which nodes, for how long, and why."""
         until = f"{datetime.fromtimestamp(self.until, UTC):%Y-%m-%d %H:%M} UTC"
-        why = self.reason and f": {self.reason.rstrip('. ')}"
+        why = f": {self.reason.rstrip('. ')}" if self.reason else ""
         return f"{self.by or 'Someone'} unlocked {self.nodes} until {until}{why}."
 
     @property
@@ -134,9 +135,8 @@ def _parse_unlock_tags(service: ServiceState, now: float) -> Unlock | None:
     """Parse a service's unlock tags, or return ``None`` if they're missing or malformed. The tags
     have no start time, so ``now`` is used."""
     tags = tags_of(service)
-    if not (
-        fields := read_fields(tags.get(TAG), until=r"\d{1,10}", tasks=r"[\w.:-]+(\+[\w.:-]+)*")
-    ):
+    fields = read_fields(tags.get(TAG), until=r"\d{1,10}", tasks=r"[\w.:-]+(\+[\w.:-]+)*")
+    if not fields:
         return None
     ids = () if fields["tasks"] == "all" else tuple(fields["tasks"].split("+"))
     by, _, reason = tags.get(WHO_TAG, "").partition(": ")

@@ -19,8 +19,8 @@ cancelled the deployment, and ``Stuck`` that it can't continue.
 ``Expiring`` (ECS refuses to renew the locks) and ``Orphaned`` (the execution died) can also end a
 ``RUNNING`` record. Only ``SUCCEEDED`` and ``ROLLED_BACK`` count as *finished*.
 
-:func:`transitions.apply_event` is the entry point. It takes the stored state, one event and what ECS
-shows, and returns the next state. ``decisions.decision`` chooses which node to replace.
+:func:`transitions.apply_event` is the entry point. It takes the stored state, one event and what
+ECS shows, and returns the next state. ``decisions.decision`` chooses which node to replace.
 
 Terms
 -----

@@ -208,9 +208,8 @@ def _is_rollback(
             *deployment_ids(previous.targets.values()),
             *deployment_ids(previous.rollback_deployments.values()),
         }
-        if previous.has_nothing_to_undo and not previous_ids | previous.good_deployments >= {
-            *primaries(targeted)
-        }:
+        known_ids = previous_ids | previous.good_deployments
+        if previous.has_nothing_to_undo and not known_ids.issuperset(primaries(targeted)):
             return False  # after a failed restart, another restart is the fix
         is_after_failure = bool(previous.failed_deployment_ids)
     undone_versions = {

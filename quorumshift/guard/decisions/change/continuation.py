@@ -73,9 +73,8 @@ def earlier_part(
     ):
         return None
     is_recent = watch.failure or watch.is_on(now)
-    if previous.rolls_back or not (
-        is_recent and names and previous.targets.keys().isdisjoint(names)
-    ):
+    are_other_services = names and previous.targets.keys().isdisjoint(names)
+    if previous.rolls_back or not (is_recent and are_other_services):
         return None
     change = Change.in_ecs(state, select(services, names))
     return previous if change.extends(Change.of_record(previous, services)) else None
@@ -134,19 +133,14 @@ def continue_change(
             record = replace(record, baked=(), skips=())
         if has_same_values and state.has_failed_late and not previous.only_restarts:
             record = replace(record, failed_in=tuple(previous.targets))
+        failed_tasks = _list_failed_tasks(select(services, previous.targets))
+        ignored = {*previous.ignored_alarms_and_tasks, *failed_tasks}
         return replace(
             record,
             # The finished services remain targets, so that a rollback covers them.
             targets={**previous.targets, **new.targets},
             inherited=deployment_ids(previous.targets.values()),
-            ignored_alarms_and_tasks=tuple(
-                sorted(
-                    {
-                        *previous.ignored_alarms_and_tasks,
-                        *_list_failed_tasks(select(services, previous.targets)),
-                    }
-                )
-            ),
+            ignored_alarms_and_tasks=tuple(sorted(ignored)),
             skips=new.skips or record.skips,
         )
 

@@ -167,9 +167,8 @@ def _supersedes_rollback(record: DeploymentRecord, service: ServiceState) -> boo
         return record.restarts_in_outage and record.good(name).differs(service.version)
     if record.has_nothing_to_undo and rollback and not service.why_failed(rollback.id):
         return primary.at > rollback.at  # after a failed restart, another restart is the fix
-    is_bad = name in record.target_versions and record.target_versions[name].is_same(
-        service.version
-    )
+    bad_version = record.target_versions.get(name)
+    is_bad = bad_version is not None and bad_version.is_same(service.version)
     # The recorded rollback may be a team's deployment whose tag later resolved to another image.
     is_rollback = primary == rollback and (primary.revision == record.before.get(name) or is_bad)
     if is_rollback or record.is_back(service):

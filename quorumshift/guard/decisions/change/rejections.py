@@ -31,9 +31,8 @@ def remember(
     if not record.forward_targets or record.restarts or (rejected and rejected.last == record.id):
         return rejected
     if rejected and record.status is RecordStatus.SUCCEEDED:
-        return (
-            None if record.targets.keys() & {*(rejected.failed_in or record.targets)} else rejected
-        )
+        fixed_services = record.targets.keys() & {*(rejected.failed_in or record.targets)}
+        return None if fixed_services else rejected
     if (
         not (record.started_externally and record.ended_by)
         or record.status is RecordStatus.SUPERSEDED

@@ -59,16 +59,8 @@ def on_condemned(
             for service in services
             if service.primary.id not in record.failed_deployment_ids
         )
-        return with_record(
-            state,
-            replace(
-                record,
-                rollback_deployments={
-                    **primary_by_service(reverting),
-                    **record.rollback_deployments,
-                },
-            ),
-        )
+        rollbacks = {**primary_by_service(reverting), **record.rollback_deployments}
+        return with_record(state, replace(record, rollback_deployments=rollbacks))
 
     cause = EndedBy.NOTHING if event.blameless else EndedBy.CHECK
     record = replace(record, ended_by=record.ended_by or cause, message=event.why, overdue=False)
@@ -215,18 +207,13 @@ def held(
     if not frozen:
         failed_ids |= {*deployment_ids(record.forward_targets.values())}
         failed_ids |= {*primaries(record.not_back(services))}
+    unfinished_ids = deployment_ids(find_unfinished_deployments(services).values())
     return replace(
         record,
         status=RecordStatus.HELD,
         message=why,
         held_at=primaries(services),
-        failed_deployment_ids=tuple(
-            sorted(
-                failed_ids.intersection(
-                    deployment_ids(find_unfinished_deployments(services).values())
-                )
-            )
-        ),
+        failed_deployment_ids=tuple(sorted(failed_ids.intersection(unfinished_ids))),
         frozen=frozen,
     )
 

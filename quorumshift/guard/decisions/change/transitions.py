@@ -60,9 +60,8 @@ def advance(state: GuardState, event: Event, context: TransitionContext) -> Outc
     deliver the same event twice."""
     if isinstance(event, Unlocked):
         return Outcome(replace(state, unlock=event.unlock))
-    state = state.with_good_versions(context.services).with_unlock_tags(
-        context.services, context.now
-    )
+    state = state.with_good_versions(context.services)
+    state = state.with_unlock_tags(context.services, context.now)
     if (record := state.record) and not record.is_finished:
         record = with_tried_versions(record, context)
         state = replace(state, record=record)
@@ -147,9 +146,8 @@ def _apply_gate_event(
     if isinstance(event, Paused):
         return replace(record, paused=event.by) if record.status is RecordStatus.RUNNING else record
     if isinstance(event, SnapshotTried):
-        return replace(
-            record, lacks_snapshot=record.lacks_snapshot and event.error, snapshot_is_old=False
-        )
+        error = event.error if record.lacks_snapshot else ""  # ignored once saved or skipped
+        return replace(record, lacks_snapshot=error, snapshot_is_old=False)
     if event.rule is Rule.SNAPSHOT:  # the 0.4.0 CLI can't read that name in ``skips``
         return replace(record, lacks_snapshot="")
     return replace(record, skips=tuple(dict.fromkeys((*record.skips, event.rule))))
@@ -206,9 +204,8 @@ def _on_completed(
     )
     next_watch = _choose_next_watch(state, record, context)
     ended = replace(record, status=status)
-    return replace(
-        history.accept_as_good(state, context.services), record=ended, watch=next_watch
-    ).with_good_versions(context.services)
+    state = history.accept_as_good(state, context.services)
+    return replace(state, record=ended, watch=next_watch).with_good_versions(context.services)
 
 
 def _choose_next_watch(

@@ -56,13 +56,21 @@ def _hold_has_ended(context: LoopContext) -> bool:
     return not (find_held_record(observation) or awaits_fix)
 
 
+def _has_no_due_nodes(context: LoopContext) -> bool:
+    """Whether the cluster is serving, and AWS doesn't plan to stop any of its nodes."""
+    if not _is_serving(context):
+        return False
+    plan, _ = context.maintenance
+    return not plan.nodes
+
+
 _IS_RESOLVED: dict[AlertKind, Callable[[LoopContext], bool]] = {
     alerts.OUTAGE: _is_serving,
     alerts.FAILED_LATE: _has_recovered_from_late_failure,
     alerts.NOT_GUARDED: _is_guarded,
     alerts.HELD: _hold_has_ended,
     alerts.NO_SNAPSHOT: lambda context: not is_missing(context),
-    alerts.NODES_DUE: lambda context: _is_serving(context) and not context.maintenance[0].nodes,
+    alerts.NODES_DUE: _has_no_due_nodes,
 }
 
 
@@ -87,8 +95,10 @@ def _plan_resolutions(context: LoopContext, kinds: Iterable[AlertKind]) -> list[
     observation = context.observation
     began = context.invocation.began
     opened_at = {alert.event: alert.since for alert in context.troubles if alert.since < began}
+    if observation.missing:
+        return []
     actions: list[Action] = []
-    for kind in () if observation.missing else kinds:
+    for kind in kinds:
         if kind.event in opened_at and _IS_RESOLVED[kind](context):
             if kind is alerts.OUTAGE:  # so that the next outage is reported immediately
                 actions.append(Rewrite(Journal.OUTAGES, ()))

@@ -19,8 +19,9 @@ from quorumshift.guard.model.notifications import SnapshotMissing
 def end_series(context: LoopContext) -> DutyResult | None:
     """End the snapshot series if the cluster was emptied or restored. That must be stored now,
     because it can't be detected once the cluster's log has grown again."""
-    if not (context.limits.saves_daily and (backup := context.backup).series):
+    if not (context.limits.saves_daily and context.backup.series):
         return None
+    backup = context.backup
     may_postdate_observation = backup.at >= context.invocation.began
     if may_postdate_observation or not has_ended(
         backup, context.observation.facts, context.identity or Identity()

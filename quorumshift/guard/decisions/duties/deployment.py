@@ -193,18 +193,9 @@ def check_new_node(context: LoopContext) -> DutyResult | None:
     )
     if Rule.CHECKS in record.skips or not context.limits.has_checks:
         return DutyResult(context)
-    return DutyResult(
-        context,
-        [
-            CheckNode(
-                node.address,
-                record.deployment(),
-                passed,
-                node=label.node,
-                why=f"The node {joined}.",
-            )
-        ],
-    )
+    why = f"The node {joined}."
+    check = CheckNode(node.address, record.deployment(), passed, node=label.node, why=why)
+    return DutyResult(context, [check])
 
 
 def store_check(context: LoopContext) -> DutyResult | None:

@@ -149,18 +149,14 @@ def report_condition(context: LoopContext) -> DutyResult | None:
     is expected to be down during a deployment, so that's only reported if the deployment is
     failing."""
     state = context.sightings
-    if (
-        state is None
-        or context.observation.at - state.since
-        < observe_only_summary.LASTING_SECONDS[state.condition]
-    ):
+    if state is None:
+        return None
+    if context.observation.at - state.since < observe_only_summary.LASTING_SECONDS[state.condition]:
         return None
     is_reminder = state.condition is state.reported
     is_deploying = state.tally and not observe_only_summary.is_failing(state.tally)
-    is_expected = is_deploying and (state.reported, state.condition) == (
-        Condition.WELL,
-        Condition.SICK,
-    )
+    became_unhealthy = (state.reported, state.condition) == (Condition.WELL, Condition.SICK)
+    is_expected = is_deploying and became_unhealthy
     if is_expected or not _needs_message(state, state.condition, context.now):
         return None
     times = state.times + 1 if is_reminder else 1
@@ -207,10 +203,10 @@ def report_other_ends(context: LoopContext) -> DutyResult | None:
         return None
     condition = observe_only_summary.sample_of(context.observation, context.limits).condition
     resolved = [alerts.NOT_GUARDED, alerts.HELD, alerts.UNLOCKED]
-    if not (
-        condition is Condition.OUTAGE or context.observation.missing or context.maintenance[0].nodes
-    ):
-        resolved.append(alerts.NODES_DUE)
+    if not (condition is Condition.OUTAGE or context.observation.missing):
+        plan, _ = context.maintenance
+        if not plan.nodes:
+            resolved.append(alerts.NODES_DUE)
     if not is_missing(context):
         resolved.append(alerts.NO_SNAPSHOT)
     if condition is Condition.WELL and not context.running_repair.running:

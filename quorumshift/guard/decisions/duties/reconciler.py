@@ -58,11 +58,9 @@ _MAX_CLOCK_SKEW_SECONDS = 0.2
 def remove_dead_voters(context: LoopContext) -> DutyResult | None:
     """Remove dead members immediately if the server promotes new nodes itself. Each crash of a bad
     version then leaves another dead voter, so this can't wait for DynamoDB or the next poll."""
-    return (
-        DutyResult(context, steps_without_table=(StepKind.REMOVE,))
-        if context.limits.votes_by_itself
-        else None
-    )
+    if not context.limits.votes_by_itself:
+        return None
+    return DutyResult(context, steps_without_table=(StepKind.REMOVE,))
 
 
 def leave_to_execution(context: LoopContext) -> DutyResult:
@@ -214,9 +212,8 @@ def start_repair_or_watch(context: LoopContext) -> DutyResult | None:
     Both executions are named after the previous one. A watch that started alongside a repair could
     hide it as the latest execution, so a watch only starts while nothing is running.
     """
-    if not (context.notes.no_cluster or context.stored.has_open_deployment) and needs_repair(
-        context
-    ):
+    may_repair = not (context.notes.no_cluster or context.stored.has_open_deployment)
+    if may_repair and needs_repair(context):
         last_execution = context.last_repair
         if last_execution.running and not is_watch(last_execution.name):
             return None
@@ -248,9 +245,8 @@ def needs_repair(context: LoopContext) -> bool:
         return False
     observation = context.observation
     wants_tasks = any(service.desired for service in observation.tasks)
-    is_down = bool(find_static_outage(observation, context.limits)) or has_no_ready_node(
-        observation.facts
-    )
+    outage = find_static_outage(observation, context.limits)
+    is_down = bool(outage) or has_no_ready_node(observation.facts)
     return (
         context.decision.move.pending or may_leave_dead_voters(context) or (wants_tasks and is_down)
     )

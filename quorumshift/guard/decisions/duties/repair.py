@@ -89,11 +89,9 @@ def report_lasting_outage(context: LoopContext) -> DutyResult:
     observation = context.observation
     history = context.poll.memory
     actions = lost_quorum_messages(context) if _is_stuck(context) else []
-    down_since = (
-        (history.down_since or observation.at)
-        if find_static_outage(observation, context.limits)
-        else None
-    )
+    down_since = None
+    if find_static_outage(observation, context.limits):
+        down_since = history.down_since or observation.at
     if down_since and observation.at - down_since >= OUTAGE_SECONDS and not is_coming_back(context):
         actions += outage_messages(context)
     return DutyResult(

@@ -192,21 +192,19 @@ def _plan_quorum_alerts(
         is_lost = any(gap.code == QUORUM_LOST for gap in gaps)
         return lost_quorum_messages(context) if is_lost else [], {QUORUM_LOST}
     if not find_static_outage(context.observation, context.limits):
-        return outage_messages(context), set()
-    return (
-        (outage_messages(context), quorum_codes)
-        if find_static_outage(first_observation, context.limits)
-        else ([], set())
-    )
+        return outage_messages(context), set()  # clears any earlier outage from the journal
+    if not find_static_outage(first_observation, context.limits):
+        return [], set()  # only the second observation shows the outage
+    return outage_messages(context), quorum_codes
 
 
 def _plan_gap_alerts(context: LoopContext, gaps: Mapping[str, ProtectionGap]) -> list[Action]:
     """Return the actions that delete resolved gaps from the journal, and send an alert for gaps
     that are new or due for a reminder."""
     sent_alerts = reminders.drop_resolved(context.reported_gaps, gaps)
-    actions: list[Action] = (
-        [] if sent_alerts == context.reported_gaps else [Rewrite(Journal.GAPS, sent_alerts)]
-    )
+    actions: list[Action] = []
+    if sent_alerts != context.reported_gaps:
+        actions.append(Rewrite(Journal.GAPS, sent_alerts))
     if due_codes := reminders.due(sent_alerts, gaps, context.now):
         actions.append(NotGuarded(tuple(gaps[code] for code in due_codes)))
         actions.append(
@@ -247,12 +245,9 @@ def report_health(context: LoopContext) -> DutyResult | None:
     )
     is_deferred = is_first_failure and _deployment_handles_failure(context, set(healthy))
     if is_deferred or not (is_confirmed and (count_to_report != previous.told or needs_reminder)):
-        actions = (
-            []
-            if healthy == previous.healthy
-            else [Append(Journal.HEALTH, replace(previous, healthy=healthy))]
-        )
-        return DutyResult(context, actions)
+        if healthy == previous.healthy:
+            return DutyResult(context, [])
+        return DutyResult(context, [Append(Journal.HEALTH, replace(previous, healthy=healthy))])
     text = " ".join((observation.health, *alarms(cluster)))
     if crashing_services:
         text = f"Tasks keep failing in {and_list(crashing_services)}. {text}"
@@ -279,6 +274,7 @@ def _deployment_handles_failure(context: LoopContext, healthy: set[str]) -> bool
     record = observation.record
     if not (record and record.is_open and context.notes.is_followed) or observation.unlock:
         return False
+    # The unhealthy node is in the service that is short of healthy tasks.
     service = min(observation.services, key=lambda service: _count_spare_tasks(service, healthy))
     unhealthy = [task for task in service.tasks if task.arn not in healthy]
     if any(task.wanted and task.created < record.since for task in unhealthy):

@@ -120,9 +120,8 @@ def renew_locks(context: LoopContext) -> DutyResult | None:
     cluster = context.observation.facts.observation
     expiry_cutoff = cluster.at + context.policy.lock_minutes * 60 * RENEW_BELOW
     locked = (*our_locks(cluster), *locked_votes(cluster))
-    if not (
-        tasks := {str(node.task) for node in locked if (node.locked_until or 0) <= expiry_cutoff}
-    ):
+    tasks = {str(node.task) for node in locked if (node.locked_until or 0) <= expiry_cutoff}
+    if not tasks:
         return None
     context = context.with_notes(replace(context.notes, has_renewed=True))
     return DutyResult(

@@ -74,11 +74,9 @@ def wait_to_confirm_failure(context: LoopContext) -> DutyResult | None:
     """If a held version seems to be failing, pause before ``end_hold`` observes it again. A single
     reply may just have been lost."""
     record = _find_hold_to_review(context)
-    return (
-        DutyResult(context, sleep=pacing.IDLE)
-        if record and _seems_to_fail(record, context)
-        else None
-    )
+    if record and _seems_to_fail(record, context):
+        return DutyResult(context, sleep=pacing.IDLE)
+    return None
 
 
 def end_hold(context: LoopContext) -> DutyResult | None:
@@ -86,11 +84,11 @@ def end_hold(context: LoopContext) -> DutyResult | None:
     confirms that it's failing, its locks are expiring, or maintenance can't wait."""
     if not (record := _find_hold_to_review(context)):
         return None
-    if _seems_to_fail(record, context) and (
-        why := why_held_version_fails(context.second_observation, record, context.limits)
-    ):
-        notes = replace(context.notes, hold_ends_because=why)
-        return DutyResult(context.with_notes(notes), change=FailureDetected(record.id, why))
+    if _seems_to_fail(record, context):
+        why = why_held_version_fails(context.second_observation, record, context.limits)
+        if why:
+            notes = replace(context.notes, hold_ends_because=why)
+            return DutyResult(context.with_notes(notes), change=FailureDetected(record.id, why))
     event = _find_event_ending_hold(record, context)
     if event is None or context.limits.roll_back_others is False:
         return None
@@ -109,10 +107,10 @@ def _find_event_ending_hold(
     """Return the event for expiring locks, or for maintenance that can't wait. The first
     observation predates this run's lock renewal, so a second one must confirm that the locks are
     expiring."""
-    if why_locks_run_out(context.observation) and (
-        why := why_locks_run_out(context.second_observation)
-    ):
-        return Expiring(record.id, why)
+    if why_locks_run_out(context.observation):
+        why = why_locks_run_out(context.second_observation)
+        if why:
+            return Expiring(record.id, why)
     if why := context.urgent_maintenance:
         return FailureDetected(record.id, why, urgent=True, blameless=True)
     return None
@@ -175,9 +173,9 @@ def _describe_hold(record: DeploymentRecord) -> str:
 def _may_start_execution(context: LoopContext) -> bool:
     """Whether a deployment needs an execution, and none is running. Checking the latest execution
     isn't enough, because a refused or skipped one may be newer than one that's still running."""
-    if not _is_unfollowed(context) or (
-        _find_active_hold(context.observation) and not context.notes.hold_goes_back
-    ):
+    if not _is_unfollowed(context):
+        return False
+    if _find_active_hold(context.observation) and not context.notes.hold_goes_back:
         return False
     return not (context.last_deploy.running or context.running_deploy.running)
 
@@ -187,9 +185,9 @@ def end_orphan(context: LoopContext) -> DutyResult:
     cleared first, so that ``report_orphan`` only sees this duty's result."""
     context = replace(context, applied=None)
     record = context.observation.record
-    if not (record and record.is_open and _may_start_execution(context)) or is_followed_by(
-        record, context.owner, context.now
-    ):
+    if not (record and record.is_open and _may_start_execution(context)):
+        return DutyResult(context)
+    if is_followed_by(record, context.owner, context.now):  # owner: the record's execution
         return DutyResult(context)
     newest = context.newest_state.record
     if newest is None or (newest.id, newest.status) != (record.id, record.status):
@@ -225,11 +223,9 @@ def start_following(context: LoopContext) -> DutyResult | None:
     was_open = context.observation.state.has_open_deployment
     if was_open and record and record.status is RecordStatus.HELD:
         return None
-    services = (
-        context.services
-        if was_open or context.notes.hold_goes_back
-        else context.observation.services
-    )
+    # Ending an orphan or a hold may have started a rollback since the observation.
+    must_reread = was_open or context.notes.hold_goes_back
+    services = context.services if must_reread else context.observation.services
     last_execution = context.last_deploy
     may_repeat = (
         context.invocation.is_scheduled
