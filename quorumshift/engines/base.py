@@ -1,10 +1,10 @@
-"""The port to a way of replacing the tasks. ``blue_green`` extends it for those that shift traffic.
+"""Defines the interface of an engine. ``blue_green`` extends it for engines that shift traffic.
 
-A tool declares what else it needs, and loads that from the engine's module of its name: ``doctor``
-(``doctor/expected.py``) and ``adopt``. The engine's CDK resources are in ``infra/engines``.
+The ``doctor`` and ``adopt`` tools declare their own interfaces (see ``doctor/expected.py``), and
+load them from the engine's module of the same name. CDK resources are in ``infra/engines``.
 
-Every function imports this module and each engine's ``__init__``, so both stay light: a method
-imports what it needs when it is called.
+Every Lambda function imports this module and each engine's ``__init__``. To keep those imports
+fast, each method imports its dependencies when it's called.
 """
 
 from __future__ import annotations
@@ -35,10 +35,14 @@ if TYPE_CHECKING:
 
 
 class Context(NamedTuple):
-    """What an engine builds its adapters from. ``client``: AWS service and, optionally, a read
-    timeout in seconds → its client. ``executions``: returns those of ``deploy``.
-    ``predates_table``: asks the stacks whether they are older than the guard's table. Only a
-    command has these two, because only a command may meet the stacks of an earlier release."""
+    """The dependencies from which an engine builds its adapters.
+
+    ``client``: returns the client for an AWS service, optionally with a read timeout in seconds.
+    ``executions``: returns the executions of the ``deploy`` state machine.
+    ``predates_table``: returns whether the stacks are older than the guard's DynamoDB table.
+
+    Only CLI commands set the last two, because only they can meet an earlier release's stacks.
+    """
 
     settings: Settings
     client: Callable[..., Client]
@@ -51,7 +55,8 @@ class Context(NamedTuple):
 
     @property
     def ecs_service(self) -> tuple[Client, str, str]:
-        """The ECS service, or the first of them: a client, its cluster, its name."""
+        """The ECS client, the cluster's name and the first service's name, as adapters take
+        them."""
         return self.client("ecs"), self.settings.cluster, self.settings.ecs_services[0]
 
 
@@ -66,15 +71,15 @@ class Engine(ABC):
     """What all values of ``deployment.engine`` have in common."""
 
     controller = ""
-    """The deployment controller of its services. Empty: it is ECS's own. An engine with another
-    one has ``read_deployments`` in its module ``adopt``."""
+    """The services' deployment controller, or empty for ECS's own. An engine that sets this must
+    define ``read_deployments`` in its ``adopt`` module."""
     hooks: tuple[str, ...] = ()
     """The hooks that it invokes, in their order."""
     takes_any_tag = False
     """Whether it deploys a tag whose digest cannot be looked up. Otherwise a hook compares the
     digests of the new tasks."""
     refusals: Mapping[str, str] = MappingProxyType({})
-    """Option of a command → why it does not work with this engine."""
+    """Maps each CLI option that this engine rejects to the reason."""
     safety_probes: tuple[tuple[str, ...], ...] = ()
     """The probes that ``selftest --engine`` runs, in groups. At least one in each group must pass.
     Without any, the self-test tests the guard."""
@@ -84,7 +89,7 @@ class Engine(ABC):
     @property
     @abstractmethod
     def own_keys(self) -> ConfigExtension:
-        """Its keys, defaults and rules, from its module ``config``."""
+        """The engine's configuration keys, defaults and validation rules."""
 
     @property
     @abstractmethod
@@ -93,7 +98,7 @@ class Engine(ABC):
 
     @abstractmethod
     def check_strategy(self, config: str) -> None:
-        """Raise ``ValueError``, which says what to write, if this is no ``deploymentConfig``."""
+        """Raise ``ValueError``, with advice, unless ``config`` is a valid ``deploymentConfig``."""
 
     @abstractmethod
     def discovery(self, context: Context) -> TaskDiscovery:
@@ -108,17 +113,18 @@ class Engine(ABC):
         """Build the adapter that reads the alarms of deployments."""
 
     def notifier(self, context: Context) -> Notifier | None:
-        """Build what sends the messages; ``None``: they go straight to the topic."""
+        """Build the engine's notifier, or return ``None`` to publish straight to the SNS topic."""
         return None
 
     def storage(self, context: Context) -> Storage:
-        """Build what keeps evidence, notices and sent messages. By default that is the log."""
+        """Build the storage for evidence, AWS's notices and sent messages. The default is the
+        evidence log."""
         from quorumshift.adapters.aws.streams import LogStorage
 
         return LogStorage(context.client("logs"), context.settings.evidence_group, context.clock)
 
     def messages(self, settings: Settings) -> Messages:
-        """Return what words the notifications of its executions."""
+        """Return the object that composes the notifications of this engine's executions."""
         from quorumshift.domain.messages.outcome import Messages
 
         return Messages(settings.service)
@@ -133,10 +139,10 @@ class Engine(ABC):
         return NoAnswers()
 
     def reader_class(self) -> Callable[..., NodeByNode] | None:
-        """Return what commands read a deployment of one node at a time with. It takes the
-        deployments, the executions and the task definitions. ``None``: there is no such one."""
+        """Return the class with which CLI commands inspect a rolling deployment, or ``None`` for
+        other engines. Its constructor takes the deployments, executions and task definitions."""
         return None
 
     def stopper_class(self) -> type[DeploymentStopper] | None:
-        """Return what stops its deployments for the operator. ``None``: the usual class."""
+        """Return the class that implements ``quorumshift stop``, or ``None`` for the default."""
         return None

@@ -12,12 +12,14 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ``aws``          the services, their images, the store, and the action log
 ``views``        the wording of the messages
 ``backups``      the daily snapshot
-``fitness``      whether ECS can deploy the services one node at a time
+``ports``        the adapters that the guard shares with the other engines
 ===============  ===========================================================================
 
 ``registering``, ``starting`` and ``ending`` are the states of an execution around its polls.
 ``other_nodes`` passes the edit of the first service's task definition on to the others.
-``commands`` serves ``status``, ``plan`` and ``stop``, and ``overruling`` ``unlock`` and ``pause``.
+``commands`` serves ``status``, ``plan`` and ``stop``.
+``operator_overrides`` serves ``unlock`` and ``pause``.
+``service_requirements`` checks whether ECS can deploy the services one node at a time.
 
 The guard uses the same pure decision code for deployments, rollbacks, held deployments,
 ``replace``, scaling and reconciliation. That code treats a rollback as an ordinary deployment in

@@ -19,25 +19,28 @@ from quorumshift.guard.model.journals import Backup, Identity, Journal
 
 
 def save_if_due(executor: Executor, seconds: float) -> None:
-    """Save it within ``seconds``, store the result, and delete those that have expired."""
+    """If the daily snapshot is due, save it within ``seconds`` and record the result. After a
+    success, delete the expired snapshots."""
     store, ports = executor.store, executor.ports
     now = executor.clock.now()
-    last = store.named(Journal.BACKUP).read() or Backup()
-    if not is_due(last, now):
+    last_backup = store.named(Journal.BACKUP).read() or Backup()
+    if not is_due(last_backup, now):
         return
     # A deployment has saved its own, and may have changed settings that a restore brings back.
     if store.load().has_open_deployment:
-        executor.execute(Append(Journal.BACKUP, replace(last, error=last.error or POSTPONED)))
+        executor.execute(
+            Append(Journal.BACKUP, replace(last_backup, error=last_backup.error or POSTPONED))
+        )
         return
-    guarded = store.identity.read() or Identity()
-    facts = derive_facts(ports.observer.observe(None), ports.dialect, executor.settings.policy)
-    backup = next_backup(last, facts, guarded)
+    identity = store.identity.read() or Identity()
+    analysis = derive_facts(ports.observer.observe(None), ports.dialect, executor.settings.policy)
+    backup = next_backup(last_backup, analysis, identity)
     if not backup.error:
         file = file_name(backup)
-        left = now + seconds - executor.clock.now()
-        save = SaveSnapshot(file, left, why="The daily snapshot is due.", may_fail=True)
+        seconds_left = now + seconds - executor.clock.now()
+        save = SaveSnapshot(file, seconds_left, why="The daily snapshot is due.", may_fail=True)
         if error := executor.execute(save).error:
-            backup = after_failure(last, backup, str(error))
+            backup = after_failure(last_backup, backup, str(error))
     executor.execute(Append(Journal.BACKUP, backup))
     if not backup.error:
         days = executor.settings.daily_snapshot_days

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Ports(Protocol):
-    """``Wiring`` has all of these, and builds each on its first use."""
+    """The adapters that all engines share. ``Wiring`` builds each on first use."""
 
     alarms: AlarmReader
     bootstrapper: Bootstrapper | None

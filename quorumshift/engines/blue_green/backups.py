@@ -47,28 +47,32 @@ class BackupLog:
 
     def describe_failure(self) -> str:
         """Return why the daily snapshot has failed, or an empty string if it hasn't."""
-        last = self.read()
+        last_backup = self.read()
         # The schedule first fires while a new service is still starting.
-        is_starting = not last.at and last.error in ("", backups.POSTPONED, backups.NO_LEADER)
-        if is_starting and not any(alert.times for alert in self._read_alerts(last)):
+        is_starting = not last_backup.at and last_backup.error in (
+            "",
+            backups.POSTPONED,
+            backups.NO_LEADER,
+        )
+        if is_starting and not any(alert.times for alert in self._read_alerts(last_backup)):
             return ""
-        return backups.why_missing(last, self.clock.now())
+        return backups.why_missing(last_backup, self.clock.now())
 
     def alert_if_missing(self, service: Sender, notifier: Notifier) -> None:
         """Notify the operator if the snapshot is still missing after another attempt."""
-        last, now = self.read(), self.clock.now()
-        if not backups.is_overdue(last, now):
+        last_backup, now = self.read(), self.clock.now()
+        if not backups.is_overdue(last_backup, now):
             return
-        if alert := backups.next_alert(self._read_alerts(last), stamp(last.at), now):
+        if alert := backups.next_alert(self._read_alerts(last_backup), stamp(last_backup.at), now):
             if alert.times:
-                notifier.notify(snapshot_missing(service, backups.why_overdue(last)))
+                notifier.notify(snapshot_missing(service, backups.why_overdue(last_backup)))
             self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1).write(alert)
 
-    def _read_alerts(self, last: Backup) -> list[SentAlert]:
+    def _read_alerts(self, last_backup: Backup) -> list[SentAlert]:
         """Return the latest alert, unless a snapshot has succeeded since."""
         alerts = self.storage.journal(SentAlert, Journal.NO_BACKUP.value, most=1)
         latest = next(alerts.newest_first(self.clock.now() - _HISTORY_SECONDS), None)
-        return [latest] if latest and latest.cause == stamp(last.at) else []
+        return [latest] if latest and latest.cause == stamp(last_backup.at) else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,22 +89,22 @@ class DailySnapshots:
     def save_if_due(self, seconds: float) -> None:
         """Save a snapshot within ``seconds`` if the last one is a day old, or if the cluster has
         been wiped or restored since. A failed attempt is recorded, and deletes nothing."""
-        now, last = self.clock.now(), self.log.read()
-        is_due = backups.is_due(last, now)
+        now, last_backup = self.clock.now(), self.log.read()
+        is_due = backups.is_due(last_backup, now)
         if self.deployments.active():  # it has saved its own snapshot, and may move the leader
             if is_due:
-                self.log.write(replace(last, error=last.error or backups.POSTPONED))
+                self.log.write(replace(last_backup, error=last_backup.error or backups.POSTPONED))
             return
         cluster = self.snapshots.observer.observe(deployment=None)
-        facts = derive_facts(cluster, self.capabilities, self.snapshots.policy)
-        if not (is_due or backups.has_ended(last, facts, _ANY_CLUSTER)):
+        analysis = derive_facts(cluster, self.capabilities, self.snapshots.policy)
+        if not (is_due or backups.has_ended(last_backup, analysis, _ANY_CLUSTER)):
             return
-        backup = backups.next_backup(last, facts, _ANY_CLUSTER)
+        backup = backups.next_backup(last_backup, analysis, _ANY_CLUSTER)
         if not backup.error:
             try:
                 self.snapshots.save(backups.file_name(backup), now + seconds - self.clock.now())
             except QuorumshiftError as error:
-                backup = backups.after_failure(last, backup, str(error))
+                backup = backups.after_failure(last_backup, backup, str(error))
         self.log.write(backup)
         if backup.error:
             logger.warning("The daily snapshot was not saved: %s", backup.error)

@@ -17,11 +17,11 @@ _HTTPS_KEYS = {"certificate", "host", "plain_http", "grpc"}
 """A file with one of these keys is not of format 1."""
 
 
-def _validate_configuration(configuration: Configuration, origin: ConfigSource) -> None:
+def _validate_configuration(configuration: Configuration, source: ConfigSource) -> None:
     """Reject a server type, alarm list or load balancer that blue/green deployments can't use."""
     kind = choices.kind_rules(configuration.raft.dialect)
     if kind.full_capabilities.automatic_promotion:
-        origin.refuse(
+        source.refuse(
             "raft.dialect",
             f'"{kind.name}" promotes new nodes automatically. In a blue/green deployment, every '
             "green task would become an unlocked voter, and a rollback would lose the quorum. Set "
@@ -29,21 +29,21 @@ def _validate_configuration(configuration: Configuration, origin: ConfigSource) 
         )
     if (count := len(configuration.alarms.own)) > OWN_ALARMS:
         problem = f"can list at most {OWN_ALARMS} alarms, not {count}"
-        origin.refuse(
+        source.refuse(
             "alarms.own", f"{problem} (CodeDeploy allows ten, and quorumshift creates six)"
         )
-    adopt.check_with_balancer(configuration, origin)
-    load_balancer.check(configuration, origin)
+    adopt.check_with_balancer(configuration, source)
+    load_balancer.check(configuration, source)
 
 
-def _upgrade_old_format(tables: dict[str, Any], origin: ConfigSource) -> Iterator[str]:
+def _upgrade_old_format(tables: dict[str, Any], source: ConfigSource) -> Iterator[str]:
     """Default an old configuration file without HTTPS settings to plain HTTP, and yield a
     warning."""
     balancer = tables.setdefault("load_balancer", {})
     if isinstance(balancer, dict) and not balancer.keys() & _HTTPS_KEYS:
         balancer["plain_http"] = True
         yield (
-            f"{origin.place('load_balancer')}: the listeners use PLAIN HTTP, so traffic can be "
+            f"{source.place('load_balancer')}: the listeners use PLAIN HTTP, so traffic can be "
             "read or modified in transit. This is the default when the configuration file sets "
             "neither format nor a certificate. Set load_balancer.certificate and host, or accept "
             "the risk with load_balancer.plain_http = true"

@@ -15,39 +15,39 @@ if TYPE_CHECKING:
     from quorumshift.config.schema import ConfigSource
 
 _ECS_STRATEGY_NAME = "blue-green"
-"""In 0.1.0 it could be the name of a team's own configuration."""
+"""A file written for 0.1.0 may use this name for a custom CodeDeploy configuration."""
 _STRATEGY_ADVICE = (
     f'CodeDeploy\'s equivalent is "{PREDEFINED_CONFIGS[0]}". If you have a custom deployment '
     "configuration with this name, copy it to a different name"
 )
 
 
-def _validate_configuration(configuration: Configuration, origin: ConfigSource) -> None:
+def _validate_configuration(configuration: Configuration, source: ConfigSource) -> None:
     """Reject a ``deployment.config`` that CodeDeploy can't use, then apply the shared blue/green
     rules."""
     config, key = configuration.deployment.config, "deployment.config"
     wrong_engine = 'is an ECS deployment strategy, which requires deployment.engine = "ecs"'
     if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]+", config):
-        origin.refuse(key, wrong_engine)
-    if config == _ECS_STRATEGY_NAME and (origin.has_format or key in origin.overridden):
-        origin.refuse(key, f"{wrong_engine}; {_STRATEGY_ADVICE}")
+        source.refuse(key, wrong_engine)
+    if config == _ECS_STRATEGY_NAME and (source.has_format or key in source.overridden):
+        source.refuse(key, f"{wrong_engine}; {_STRATEGY_ADVICE}")
     if config.startswith("CodeDeployDefault.") and config not in PREDEFINED_CONFIGS:
-        origin.refuse(
+        source.refuse(
             key,
             "must be a custom deployment configuration or one of "
             f'{", ".join(PREDEFINED_CONFIGS)}; CodeDeploy has no "{config}" for ECS',
         )
-    BLUE_GREEN.check(configuration, origin)
+    BLUE_GREEN.check(configuration, source)
 
 
-def _upgrade_old_format(tables: dict[str, Any], origin: ConfigSource) -> Iterator[str]:
+def _upgrade_old_format(tables: dict[str, Any], source: ConfigSource) -> Iterator[str]:
     """Upgrade an old configuration file, and yield warnings, such as for an ambiguous
     ``deployment.config``."""
-    yield from BLUE_GREEN.upgrade(tables, origin)
+    yield from BLUE_GREEN.upgrade(tables, source)
     deployment = tables.get("deployment")
     if isinstance(deployment, dict) and deployment.get("config") == _ECS_STRATEGY_NAME:
         yield (
-            f'{origin.place("deployment.config")}: deployment.config = "{_ECS_STRATEGY_NAME}" is '
+            f'{source.place("deployment.config")}: deployment.config = "{_ECS_STRATEGY_NAME}" is '
             "treated as a custom CodeDeploy configuration, because the file has no format key. If "
             f"you meant the ECS strategy, {_STRATEGY_ADVICE} before you set format"
         )

@@ -29,6 +29,7 @@ from quorumshift.ports.deployments import OwnDeployment
 ACTIVE = ("Created", "Queued", "InProgress", "Baking", "Ready")
 """CodeDeploy's statuses of a deployment that has not ended."""
 _ANY_REVISION = "none:0"
+"""A placeholder, for building metadata of which only the execution's key is used."""
 _BATCH_SIZE = 25
 """The most deployments that one call of BatchGetDeployments takes."""
 _FINAL_STATUSES = {
@@ -104,8 +105,8 @@ class DeploymentFinder:
 def find_started_by(execution: str, deployments: Iterable[dict[str, Any]]) -> str | None:
     """Return the ID of the deployment whose description marks it as this execution's, if any."""
     for deployment in deployments:
-        mark = parse_metadata(deployment.get("description"))
-        if mark is not None and mark.execution == execution:
+        metadata = parse_metadata(deployment.get("description"))
+        if metadata is not None and metadata.execution == execution:
             return str(deployment["deploymentId"])
     return None
 
@@ -116,11 +117,11 @@ def _filter_ours(
     """Yield each deployment whose description has quorumshift's mark, with that mark. Skip the
     rollbacks that CodeDeploy started."""
     for deployment in deployments:
-        mark = parse_metadata(deployment.get("description"))
-        if mark and not (deployment.get("rollbackInfo") or {}).get(
+        metadata = parse_metadata(deployment.get("description"))
+        if metadata and not (deployment.get("rollbackInfo") or {}).get(
             "rollbackTriggeringDeploymentId"
         ):
-            yield deployment, mark
+            yield deployment, metadata
 
 
 class CodeDeployDeployments:
@@ -170,9 +171,9 @@ class CodeDeployDeployments:
         error_info = info.get("errorInformation") or {}
         rollback_info = info.get("rollbackInfo") or {}
         override = info.get("overrideAlarmConfiguration") or {}
-        mark = parse_metadata(info.get("description"))
-        irreversible = mark is not None and mark.irreversible
-        ignored = mark.ignored_alarm_ids if mark else ()
+        metadata = parse_metadata(info.get("description"))
+        irreversible = metadata is not None and metadata.irreversible
+        ignored = metadata.ignored_alarm_ids if metadata else ()
         return Deployment(
             id=deployment,
             progress=progress,
@@ -180,13 +181,13 @@ class CodeDeployDeployments:
             message=_format_error(error_info),
             undone_by=rollback_info.get("rollbackDeploymentId") or None,
             undoes=rollback_info.get("rollbackTriggeringDeploymentId") or None,
-            revision=mark.revision if mark else None,
+            revision=metadata.revision if metadata else None,
             ignores_alarms=override.get("enabled") is False and not (irreversible or ignored),
             ignored_alarm_ids=ignored,
-            allows_degraded=mark is not None and mark.allows_degraded,
+            allows_degraded=metadata is not None and metadata.allows_degraded,
             irreversible=irreversible,
-            approve=mark.approve if mark else (),
-            unread=mark.unread if mark else (),
+            approve=metadata.approve if metadata else (),
+            unread=metadata.unread if metadata else (),
         )
 
     def stop(self, deployment: str) -> None:
@@ -211,13 +212,12 @@ class CodeDeployDeployments:
     def ended_well(self) -> tuple[Deployed, ...]:
         """Return the successful deployments that quorumshift started, newest first.
 
-        Each has its revision, the revision that it replaced (``over``), and that one's digest
-        (``was``). A deployment that was stopped without a rollback counts while its tasks are the
-        primary task set, so that ``rollback`` can undo it.
+        A deployment that was stopped without a rollback counts while its tasks are the primary task
+        set, so that ``rollback`` can undo it.
         """
         ended = [
-            (info, mark)
-            for info, mark in self._finder.list_succeeded_or_stopped()
+            (info, metadata)
+            for info, metadata in self._finder.list_succeeded_or_stopped()
             if info["status"] == "Succeeded"
             or not (info.get("rollbackInfo") or {}).get("rollbackDeploymentId")
         ]
@@ -225,13 +225,18 @@ class CodeDeployDeployments:
         if stopped:
             stopped.discard(self._find_primary())
         succeeded = sorted(
-            ((info, mark) for info, mark in ended if info["deploymentId"] not in stopped),
+            ((info, metadata) for info, metadata in ended if info["deploymentId"] not in stopped),
             key=lambda pair: pair[0]["createTime"],  # CodeDeploy documents no order
             reverse=True,
         )
         return tuple(
-            Deployed(mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest)
-            for _, mark in succeeded
+            Deployed(
+                metadata.revision,
+                metadata.previous_revision,
+                metadata.irreversible,
+                metadata.previous_digest,
+            )
+            for _, metadata in succeeded
         )
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:

@@ -179,10 +179,10 @@ def check_codedeploy(
     if _NOT_SUBSCRIBED in facts[read_application].unknown:
         _report_missing_subscription(checks, pending)
         return
-    name, group_name = expected.names.application, expected.names.deployment_group
+    application_name, group_name = expected.names.application, expected.names.deployment_group
     adopted = expected.adopt.deployment_group
     conflicting = facts[read_conflicting_group].value
-    if conflicting and (pending.deployment or conflicting != (name, group_name)):
+    if conflicting and (pending.deployment or conflicting != (application_name, group_name)):
         checks.fail(
             "deployment group",
             f"deployment group {conflicting[1]} in application {conflicting[0]} already deploys "
@@ -198,22 +198,22 @@ def check_codedeploy(
             *_REMAINING_CHECKS,
         )
         return
-    fix, not_yet = ("correct [names]", "") if adopted else (REDEPLOY, pending.deployment)
-    missing = f"CodeDeploy application {name} not found"
-    application = checks.value(facts[read_application], "application", missing, fix, not_yet)
-    if application is not None and not_yet:
-        problem = f"{name} already exists, so the stack can't create it"
+    fix, pending_reason = ("correct [names]", "") if adopted else (REDEPLOY, pending.deployment)
+    missing = f"CodeDeploy application {application_name} not found"
+    platform = checks.value(facts[read_application], "application", missing, fix, pending_reason)
+    if platform is not None and pending_reason:
+        problem = f"{application_name} already exists, so the stack can't create it"
         checks.fail("application", problem, "set names.application to a different name")
-    elif application is not None:
+    elif platform is not None:
         checks.require(
-            application == "ECS",
+            platform == "ECS",
             "application",
-            f"{name} (compute platform {application})",
+            f"{application_name} (compute platform {platform})",
             "an application's compute platform can't be changed. Delete the application or "
             f"change names.application, then {REDEPLOY}",
         )
-    missing = f"deployment group {group_name} not found in application {name}"
-    group = checks.value(facts[read_setup], "deployment group", missing, fix, not_yet)
+    missing = f"deployment group {group_name} not found in application {application_name}"
+    group = checks.value(facts[read_setup], "deployment group", missing, fix, pending_reason)
     if group is None:
         reason = because("the deployment group is missing or unreadable")
         checks.skip(reason, _SERVICE_CHECK, _LISTENERS_CHECK, _TARGETS_CHECK, *_REMAINING_CHECKS)
@@ -293,17 +293,17 @@ def _check_adopted_group(
     and our alarms."""
     checks.ok("auto rollback", "quorumshift enables it for each deployment")
     deployment = expected.configuration.deployment
-    needed = group.waits + minutes_in_all(deployment.config)
+    needed_minutes = group.waits + minutes_in_all(deployment.config)
     if group.keeps_blue:
         problem = "the deployment group keeps the old tasks running (KEEP_ALIVE)"
         checks.fail("waits", problem, f"{_UPDATE_GROUP_ADVICE} to terminate the old tasks")
     else:
         checks.require(
-            needed < deployment.deadline_minutes,
+            needed_minutes < deployment.deadline_minutes,
             "waits",
-            f"the wait times and traffic shifting take {needed} min, and the deployment timeout "
+            f"the wait times and traffic shifting take {needed_minutes} min, and the deployment timeout "
             f"is {deployment.deadline_minutes} min",
-            f"raise deployment.deadline_minutes above {needed}, or every deployment will time out "
+            f"raise deployment.deadline_minutes above {needed_minutes}, or every deployment will time out "
             "and roll back",
         )
     not_created = expected.names.alarms if pending.deployment else ()

@@ -16,7 +16,7 @@ from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.names import HOOKS
 
 _HOOK_PATTERN = re.compile(rf"""\b({"|".join(HOOKS)})["']?\s*:\s*["']?([\w:$.-]+)""")
-"""In an AppSpec, which is JSON or YAML."""
+"""Matches a hook's event and function in an AppSpec, which may be JSON or YAML."""
 
 
 def find_deployment_group(codedeploy: Any, cluster: str, service: str) -> dict[str, Any] | None:

@@ -76,7 +76,7 @@ class CodeDeployStarter:
             return StartedDeployment(own_id, adopted=True)
         content = json.dumps(app_spec(task_definition, self._read_blueprint(), self._hooks))
         try:
-            created = self._codedeploy.create_deployment(
+            response = self._codedeploy.create_deployment(
                 **self._finder.group,
                 deploymentConfigName=config,
                 description=describe(description, mark),
@@ -93,7 +93,7 @@ class CodeDeployStarter:
                 f"CodeDeploy could not start a deployment of {self._group_name}: {aws_error_message(error)} "
                 f"({aws_error_code(error)}). Run `quorumshift doctor` to check the deployment group"
             ) from error
-        return StartedDeployment(str(created["deploymentId"]), adopted=False)
+        return StartedDeployment(str(response["deploymentId"]), adopted=False)
 
     def _build_overrides(self, disable_alarms: bool, ignored_ids: Sequence[str]) -> dict[str, Any]:
         """Build the CreateDeployment arguments that override the group's rollback and alarm

@@ -50,14 +50,12 @@ class Ecs(BlueGreen):
         )
 
         list_actions = ("ecs:DescribeServiceDeployments", "ecs:ListServiceDeployments")
-        mark_actions = (
-            *list_actions,
-            "logs:GetLogEvents",
-        )  # a deployment's mark may be only in the evidence
+        # A deployment's metadata may be only in the evidence log.
+        metadata_actions = (*list_actions, "logs:GetLogEvents")
         actions = {
             Need.READ_TASK_SETS: list_actions,
-            Need.READ_DEPLOYMENT: (*mark_actions, "ecs:DescribeServices"),
-            Need.LIST_DEPLOYMENTS: mark_actions,
+            Need.READ_DEPLOYMENT: (*metadata_actions, "ecs:DescribeServices"),
+            Need.LIST_DEPLOYMENTS: metadata_actions,
             Need.START_DEPLOYMENT: (
                 "ecs:DescribeServices",
                 "ecs:UpdateService",

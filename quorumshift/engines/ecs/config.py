@@ -15,38 +15,38 @@ if TYPE_CHECKING:
 _HANDOVER_MINUTES = 60
 
 
-def _validate_configuration(configuration: Configuration, origin: ConfigSource) -> None:
+def _validate_configuration(configuration: Configuration, source: ConfigSource) -> None:
     """Reject settings that the ``ecs`` engine can't use, then apply the shared blue/green rules."""
     deployment, adopt = configuration.deployment, configuration.adopt
     if deployment.hook_minutes != DAY_MINUTES and not configuration.created_for_ecs:
         problem = (
             "applies only to a service that quorumshift creates with the ecs engine; remove the key"
         )
-        origin.refuse("deployment.hook_minutes", problem)
+        source.refuse("deployment.hook_minutes", problem)
     try:
         parse_strategy(deployment.config)
     except ValueError as error:
-        origin.refuse("deployment.config", str(error))
-    longest_wait = deployment.hook_minutes - _HANDOVER_MINUTES
-    if deployment.termination_wait_minutes > longest_wait:
+        source.refuse("deployment.config", str(error))
+    max_wait_minutes = deployment.hook_minutes - _HANDOVER_MINUTES
+    if deployment.termination_wait_minutes > max_wait_minutes:
         hook_timeout = (
             "one day" if deployment.hook_minutes == DAY_MINUTES else "deployment.hook_minutes"
         )
-        origin.refuse(
+        source.refuse(
             "deployment.termination_wait_minutes",
-            f'must be at most {longest_wait:,} with deployment.engine = "ecs", not '
+            f'must be at most {max_wait_minutes:,} with deployment.engine = "ecs", not '
             f"{deployment.termination_wait_minutes:,}. The ECS hook timeout is {hook_timeout}, "
             "and one hour of that is reserved for the handover",
         )
     if adopt.hook_roles and not configuration.layout.brings_hooks:
-        origin.refuse("adopt.hook_roles", "applies only to an adopted service; remove the key")
+        source.refuse("adopt.hook_roles", "applies only to an adopted service; remove the key")
     if adopt.deployment_group and configuration.adopted_from_ecs:
-        origin.refuse(
+        source.refuse(
             "adopt.deployment_group",
             "applies only to a service deployed by CodeDeploy. Remove the key, or set "
             "deployment.moved_from_codedeploy if you are migrating the service to the ecs engine",
         )
-    BLUE_GREEN.check(configuration, origin)
+    BLUE_GREEN.check(configuration, source)
 
 
 def _build_layout(configuration: Configuration) -> Layout:

@@ -37,6 +37,7 @@ from quorumshift.engines.ecs.listing import (
 from quorumshift.ports.deployments import OwnDeployment
 
 _ANY_REVISION = "none:0"
+"""A placeholder, for building metadata of which only the execution's key is used."""
 _ROLLBACK_SUFFIX = "-rollback"
 _RUNNING_STATUSES = ("PENDING", "IN_PROGRESS")
 _STOPPED_STATUSES = ("STOP_REQUESTED", "STOPPED")
@@ -71,18 +72,18 @@ def is_replaced(details: Mapping[str, Any]) -> bool:
     return details["status"] in _STOPPED_STATUSES
 
 
-def parse_deployment(details: Mapping[str, Any], mark: DeploymentMetadata | None) -> Deployment:
+def parse_deployment(details: Mapping[str, Any], metadata: DeploymentMetadata | None) -> Deployment:
     """Convert an entry from DescribeServiceDeployments to a ``Deployment``.
 
-    ``mark`` holds the request's options if quorumshift started the deployment.
+    ``metadata`` holds the request's options if quorumshift started the deployment.
     """
     status, traffic = str(details["status"]), _parse_traffic(details)
     stage = _normalize_stage(str(details.get("lifecycleStage") or ""), traffic)
     is_running = status in _RUNNING_STATUSES
     ended_by = EndedBy.NOTHING if is_running or status == _SUCCESSFUL else _classify_end(details)
     alarms = (details.get("deploymentConfiguration") or {}).get("alarms") or {}
-    irreversible = mark is not None and mark.irreversible
-    ignored = mark.ignored_alarm_ids if mark else ()
+    irreversible = metadata is not None and metadata.irreversible
+    ignored = metadata.ignored_alarm_ids if metadata else ()
     return Deployment(
         id=get_deployment_id(details),
         progress=_parse_progress(status, ended_by),
@@ -93,15 +94,15 @@ def parse_deployment(details: Mapping[str, Any], mark: DeploymentMetadata | None
         ended_by=ended_by,
         message="" if ended_by is EndedBy.NOTHING else _get_end_reason(details),
         undone_by=build_rollback_id(get_deployment_id(details)) if has_rollback(details) else None,
-        revision=mark.revision if mark else None,
-        ignores_alarms=mark is not None
+        revision=metadata.revision if metadata else None,
+        ignores_alarms=metadata is not None
         and alarms.get("enable") is False
         and not (irreversible or ignored),
         ignored_alarm_ids=ignored,
-        allows_degraded=mark is not None and mark.allows_degraded,
+        allows_degraded=metadata is not None and metadata.allows_degraded,
         irreversible=irreversible,
-        approve=mark.approve if mark else (),
-        unread=mark.unread if mark else (),
+        approve=metadata.approve if metadata else (),
+        unread=metadata.unread if metadata else (),
         creates_service=not details.get("sourceServiceRevisions"),
         unstoppable=is_running and stage == CLEAN_UP,
     )
@@ -264,26 +265,25 @@ class ServiceDeployments:
         execution_key = build_metadata(execution, _ANY_REVISION).execution
         matches = (
             details
-            for details, mark in self._list_ours_since(since)
-            if mark.execution == execution_key
+            for details, metadata in self._list_ours_since(since)
+            if metadata.execution == execution_key
         )
         return next((get_deployment_id(details) for details in matches), None)
 
     def ended_well(self) -> Iterator[Deployed]:
-        """Yield the successful deployments that quorumshift started, newest first.
-
-        Each has its revision, the revision that it replaced (``over``), and that one's digest
-        (``was``).
-        """
-        for _, mark in self._reader.list_ours(status=["SUCCESSFUL"]):
+        """Yield the successful deployments that quorumshift started, newest first."""
+        for _, metadata in self._reader.list_ours(status=["SUCCESSFUL"]):
             yield Deployed(
-                mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest
+                metadata.revision,
+                metadata.previous_revision,
+                metadata.irreversible,
+                metadata.previous_digest,
             )
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """Return the latest deployment that quorumshift started after ``since``, or ``None``."""
-        for details, mark in self._list_ours_since(since):
-            return OwnDeployment(get_deployment_id(details), mark.execution)
+        for details, metadata in self._list_ours_since(since):
+            return OwnDeployment(get_deployment_id(details), metadata.execution)
         return None
 
     def _list_ours_since(self, since: str) -> Iterator[tuple[dict[str, Any], Any]]:

@@ -195,8 +195,8 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
 
 
 def _check_target_groups_attached(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    """Check that the production or the test listener names each target group. ECS needs that
-    to deploy; CodeDeploy does not."""
+    """Check that each target group is attached to the production or test listener. ECS requires
+    that, though CodeDeploy doesn't."""
     name = "target groups of the listeners"
     listeners, targets = facts[read_listeners].value, facts[read_targets].value
     if listeners is None or targets is None:

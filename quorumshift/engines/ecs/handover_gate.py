@@ -65,10 +65,8 @@ class HandoverGate:
         details = describe_hook_deployment(self.deployments, call.deployment)
         if details.creates_service:
             return HookReply(HookStatus.SUCCEEDED)
-        if (
-            details.progress is not DeploymentStatus.RUNNING
-        ):  # ECS called late, and ignores the result
-            return HookReply(HookStatus.FAILED)
+        if details.progress is not DeploymentStatus.RUNNING:
+            return HookReply(HookStatus.FAILED)  # ECS called late, and ignores the result
         timed_call = self._update_time_waited(call)
         if (seconds_left := self.watch_minutes * 60 - timed_call.waited) > 0:
             pause = min(_WATCH_RETRY_SECONDS, seconds_left)

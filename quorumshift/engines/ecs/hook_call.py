@@ -28,16 +28,16 @@ class HookStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HookCall:
-    """One invocation.
+    """An invocation of a lifecycle hook by ECS.
 
-    ``deployment``: id of the service deployment.
-    ``stage``: ECS's name for it.
-    ``is_rollback``: the deployment is being rolled back, so the new revision gets no traffic any
-    more. ``None``: the call does not say.
-    ``green_percent``: percent of the users that the new revision has.
-    ``waited``: seconds of AWS's time that earlier responses of this hook have requested.
-    ``since``: when it first requested some, in epoch seconds; 0: it has not.
-    ``request_details``: what the deployment is for, as its starter wrote into ``hookDetails``.
+    ``deployment``: the service deployment's ID.
+    ``stage``: ECS's name for the lifecycle stage.
+    ``is_rollback``: whether ECS is rolling back, or ``None`` if the event doesn't show that.
+    ``green_percent``: the new revision's share of the production traffic.
+    ``waited``: the total delay that this hook's earlier replies requested, in seconds of AWS's
+    time.
+    ``since``: when the hook first requested a delay, in epoch seconds, or 0 if it hasn't.
+    ``request_details``: the description and start time that we stored in ``hookDetails``.
     """
 
     deployment: str

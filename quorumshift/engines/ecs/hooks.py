@@ -54,8 +54,8 @@ def _allows_degraded(hook: Hook, call: HookCall) -> bool:
     At the first hook, ECS may not show our mark anywhere else yet. The mark must be recent, because
     the service keeps it for later deployments that other tools start.
     """
-    mark = parse_metadata(str(call.request_details.get(DESCRIPTION_KEY, "")))
-    if mark is None or not mark.allows_degraded:
+    metadata = parse_metadata(str(call.request_details.get(DESCRIPTION_KEY, "")))
+    if metadata is None or not metadata.allows_degraded:
         return False
     return (
         hook.handover_ports().clock.now() - float(call.request_details.get(STARTED_AT_KEY) or 0)

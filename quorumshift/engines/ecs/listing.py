@@ -25,8 +25,8 @@ ROLLING_BACK = ("ROLLBACK_REQUESTED", "ROLLBACK_IN_PROGRESS")
 ACTIVE = ("PENDING", "IN_PROGRESS", "STOP_REQUESTED", *ROLLING_BACK)
 """ECS's statuses of a deployment that has not ended."""
 MAX_MARK_AGE_SECONDS = 60.0
-"""A service keeps its ``hookDetails``. So a later deployment of somebody else has our mark too.
-Ours is the first one, and was created within so many seconds of the time in the details."""
+"""The longest gap between the time in ``hookDetails`` and the creation of our deployment. A service
+keeps its ``hookDetails``, so other tools' later deployments inherit our metadata."""
 _PAGE_SIZE, _BATCH_SIZE = 100, 20
 """The most deployments that one call of ListServiceDeployments returns, and that one call of
 DescribeServiceDeployments takes."""
@@ -97,11 +97,11 @@ class ListedDeployments:
         for details in self.describe_all(
             [summary["serviceDeploymentArn"] for summary in self.list_summaries(**filters)]
         ):
-            if (mark := self.mark(details)) is None:
+            if (metadata := self.mark(details)) is None:
                 continue
-            if candidate is not None and candidate[1] != mark:
+            if candidate is not None and candidate[1] != metadata:
                 yield candidate
-            candidate = details, mark  # of those with the same mark the oldest is ours
+            candidate = details, metadata  # of those with the same mark the oldest is ours
         if candidate is not None:
             yield candidate
 

@@ -25,9 +25,9 @@ if TYPE_CHECKING:
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.usecases.stopping import DeploymentStopper
 
-_WAIT_SECONDS = 5
-"""For an answer of the table, the log or ECR. A rollback goes on without them, and must have the
-time left for that."""
+_READ_TIMEOUT_SECONDS = 5
+"""The timeout for DynamoDB, CloudWatch Logs and ECR. It's short so that a rollback has time to
+continue without them."""
 
 
 class Rolling(Engine):
@@ -64,6 +64,8 @@ class Rolling(Engine):
             raise ValueError("must be omitted because rolling deployments don't shift traffic")
 
     def discovery(self, context: Context) -> Fleet:
+        """Build the adapter that lists all services' tasks. Its calls are rate-limited, except in
+        CLI commands, which are the only callers with ``context.executions``."""
         from quorumshift.adapters.aws.ecs.instances import EcsInstances
         from quorumshift.guard.aws.fleet import Fleet
         from quorumshift.guard.service_requirements import find_volumes
@@ -88,6 +90,7 @@ class Rolling(Engine):
         return GuardMessages(sender_of(settings))
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
+        """Return the Raft client. With static membership, wrap it to match DNS names to tasks."""
         from quorumshift.guard.aws.fleet import NamedMembers
 
         return (
@@ -97,6 +100,11 @@ class Rolling(Engine):
         )
 
     def deployments(self, context: Context, tasks: TaskDiscovery) -> RollingDeployments:
+        """Build the adapter that reads and changes rolling deployments.
+
+        Only CLI commands have ``context.executions``. They use it to recover the state from Step
+        Functions if DynamoDB is unavailable.
+        """
         from quorumshift.guard.aws.action_log import OF_COMMANDS, OF_FUNCTIONS, ActionLog
         from quorumshift.guard.aws.images import Pinner
         from quorumshift.guard.deployments import RollingDeployments
@@ -114,24 +122,27 @@ class Rolling(Engine):
                 aliases=settings.other_containers,
             )
 
-        last_resort = None
+        read_fallback_state = None
         if executions := context.executions:
             from quorumshift.guard.commands import state_in_executions
 
-            last_resort = cache(lambda why: state_in_executions(executions(), why))
+            read_fallback_state = cache(lambda why: state_in_executions(executions(), why))
         settings, fleet = context.settings, cast("Fleet", tasks)
-        pinner = Pinner(context.client("ecr", _WAIT_SECONDS), definitions)
+        pinner = Pinner(context.client("ecr", _READ_TIMEOUT_SECONDS), definitions)
         store = self.storage(context)
         log = ActionLog(store, OF_COMMANDS if context.executions else OF_FUNCTIONS)
         executor = Executor(settings, fleet, store, pinner, context.clock, context.ports, log)
         return RollingDeployments(
-            settings, fleet, store, pinner, context.clock, executor, last_resort
+            settings, fleet, store, pinner, context.clock, executor, read_fallback_state
         )
 
     def notifier(self, context: Context) -> Executor:
+        """Return the guard's executor, so that each notification is logged as an action."""
         return cast("RollingDeployments", context.ports.deployments).executor
 
     def storage(self, context: Context) -> Store:
+        """Build the DynamoDB store. For CLI commands, it falls back to the evidence log if the
+        installed guard has no table."""
         from quorumshift.adapters.aws.table import DynamoTable
         from quorumshift.config.settings import guard_table
         from quorumshift.guard.aws.older_store import for_command
@@ -139,8 +150,10 @@ class Rolling(Engine):
 
         settings = context.settings
         store = Store(
-            DynamoTable(context.client("dynamodb", _WAIT_SECONDS), guard_table(settings.store)),
-            context.client("logs", _WAIT_SECONDS),
+            DynamoTable(
+                context.client("dynamodb", _READ_TIMEOUT_SECONDS), guard_table(settings.store)
+            ),
+            context.client("logs", _READ_TIMEOUT_SECONDS),
             settings.evidence_group,
             context.clock,
         )

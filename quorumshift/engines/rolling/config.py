@@ -1,4 +1,4 @@
-"""Claims the keys of the configuration that serve rolling deployments, and checks them."""
+"""Declares and validates the configuration keys for rolling deployments."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 STRATEGY = "rolling"
 """The only ``deploymentConfig``."""
 LONGEST_DEADLINE = 720
-"""In minutes. A poll ends with its function, so a longer deadline would fill the history."""
-_LONGEST_NAMES = 1200
+"""A poll lasts one Lambda invocation, so a longer deadline would fill the execution's history."""
+_MAX_NAMES_LENGTH = 1200
 """A rule's pattern lists the services' ARNs, and may have 2,048 characters (EventBridge User Guide,
 "Quotas")."""
 _DEFAULTS = {
@@ -50,7 +50,7 @@ _UNUSED = {
     ),
     "CodeDeploy is not used": "names.application names.deployment_group",
 }
-"""Why some keys have no effect → these keys."""
+"""Maps a reason to the space-separated keys that have no effect for that reason."""
 _UNUSED_WITH_TOPIC = {
     "the guard doesn't manage your topic or its subscribers": (
         "names.topic notifications.email notifications.slack_secret"
@@ -66,108 +66,126 @@ _UNUSED_IF_OBSERVING = {
 }
 
 
-def _check(configuration: Configuration, origin: ConfigSource) -> None:
-    _refuse_unused(configuration, origin, _UNUSED, _WITH_ENGINE)
-    _check_deployment(configuration, origin)
-    _check_cluster(configuration, origin)
-    _check_topic(configuration, origin)
-    adopt.check_without_balancer(configuration, origin)
+def _validate_configuration(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject settings that the ``rolling`` engine can't use or would ignore."""
+    _reject_unused_keys(configuration, source, _UNUSED, _WITH_ENGINE)
+    _check_deployment(configuration, source)
+    _check_cluster(configuration, source)
+    _check_topic(configuration, source)
+    adopt.check_without_balancer(configuration, source)
     if configuration.deployment.observe_only:
         if not configuration.adopt.service:
-            why = "a service created by quorumshift cannot run with an observe-only guard"
-            origin.refuse("deployment.observe_only", f"requires adopt.service because {why}")
-        _refuse_unused(configuration, origin, _UNUSED_IF_OBSERVING, "with deployment.observe_only")
+            reason = "a service created by quorumshift cannot run with an observe-only guard"
+            source.refuse("deployment.observe_only", f"requires adopt.service because {reason}")
+        _reject_unused_keys(
+            configuration, source, _UNUSED_IF_OBSERVING, "with deployment.observe_only"
+        )
 
 
-def _refuse_unused(
-    configuration: Configuration, origin: ConfigSource, unused: Mapping[str, str], when: str
+def _reject_unused_keys(
+    configuration: Configuration, source: ConfigSource, unused: Mapping[str, str], condition: str
 ) -> None:
-    """Refuse the first of these keys that differs from its default."""
-    for why, patterns in unused.items():
+    """Reject the first key in ``unused`` that differs from its default.
+
+    ``unused`` maps reasons to space-separated ``table.key`` or ``table.*`` patterns. ``condition``
+    says when the keys have no effect, such as "with static membership".
+    """
+    for reason, patterns in unused.items():
         for pattern in patterns.split():
-            table, wanted = pattern.split(".")
+            table, key_pattern = pattern.split(".")
             values = getattr(configuration, "given_names" if table == "names" else table)
-            for name, declared in keys_of(values).items():
-                dotted = f"{table}.{name}"
-                default = _DEFAULTS.get(dotted, declared.default)
-                if wanted in ("*", name) and getattr(values, name) != default:
-                    origin.refuse(dotted, f"has no effect {when} ({why}). Remove this key")
+            for name, key_spec in keys_of(values).items():
+                full_key = f"{table}.{name}"
+                default = _DEFAULTS.get(full_key, key_spec.default)
+                if key_pattern in ("*", name) and getattr(values, name) != default:
+                    source.refuse(
+                        full_key, f"has no effect {condition} ({reason}). Remove this key"
+                    )
 
 
-def _check_deployment(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_deployment(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject excessive timeouts, a disabled reconciler, and checks that need blue/green."""
     deployment = configuration.deployment
     if deployment.deadline_minutes > LONGEST_DEADLINE:
-        origin.refuse(
+        source.refuse(
             "deployment.deadline_minutes", f"must be at most {LONGEST_DEADLINE} {_WITH_ENGINE}"
         )
     if deployment.node_minutes > deployment.deadline_minutes:
-        origin.refuse(
+        source.refuse(
             "deployment.node_minutes",
             f"must be at most deployment.deadline_minutes ({deployment.deadline_minutes}), the "
             "timeout for the whole deployment",
         )
     if not configuration.raft.reconcile:
-        why = "ECS only waits for the guard if the voters stay locked between deployments"
-        origin.refuse("raft.reconcile", f"must be true {_WITH_ENGINE}: {why}")
+        reason = "ECS only waits for the guard if the voters stay locked between deployments"
+        source.refuse("raft.reconcile", f"must be true {_WITH_ENGINE}: {reason}")
     for number, check in enumerate(configuration.checks, 1):
         if check.is_pre_deploy:
-            why = "other deployment tools would skip this step. Run it in your CI pipeline instead"
-            origin.refuse(f"checks[{number}].when", f"cannot be used {_WITH_ENGINE}: {why}")
+            reason = (
+                "other deployment tools would skip this step. Run it in your CI pipeline instead"
+            )
+            source.refuse(f"checks[{number}].when", f"cannot be used {_WITH_ENGINE}: {reason}")
         if check.holds:
-            why = "this check compares two target groups. Use an alarm in alarms.own instead"
-            origin.refuse(f"checks[{number}].holds", f"cannot be used {_WITH_ENGINE}: {why}")
+            reason = "this check compares two target groups. Use an alarm in alarms.own instead"
+            source.refuse(f"checks[{number}].holds", f"cannot be used {_WITH_ENGINE}: {reason}")
 
 
-def _check_topic(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_topic(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject settings that conflict with using an existing SNS topic."""
     if topic := configuration.notifications.topic:
-        _refuse_unused(configuration, origin, _UNUSED_WITH_TOPIC, "with notifications.topic")
+        _reject_unused_keys(configuration, source, _UNUSED_WITH_TOPIC, "with notifications.topic")
     if topic == Names(configuration.service.name).topic:
-        origin.refuse(
+        source.refuse(
             "notifications.topic",
             "is the topic that the guard created, so the next stack update would delete it. "
             "Remove this key",
         )
 
 
-def _check_cluster(configuration: Configuration, origin: ConfigSource) -> None:
-    services, named = configuration.cluster.services, configuration.given_names.service
+def _check_cluster(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that ``cluster.services`` and the membership mode fit the rest of the configuration."""
+    services, main_service = configuration.cluster.services, configuration.given_names.service
     if services and not configuration.adopt.service:
-        origin.refuse(
+        source.refuse(
             "cluster.services",
             "requires adopt.service because quorumshift can only create a single service",
         )
-    count = configuration.service.desired_count
-    if services and len(services) != count and not configuration.pooled:
-        origin.refuse(
+    node_count = configuration.service.desired_count
+    if services and len(services) != node_count and not configuration.pooled:
+        source.refuse(
             "cluster.services",
             f"must list one service per node, but lists {len(services)} while "
-            f"service.desired_count is {count}",
+            f"service.desired_count is {node_count}",
         )
-    if (size := sum(len(configuration.names.cluster + one) for one in services)) > _LONGEST_NAMES:
-        origin.refuse(
+    if (
+        names_length := sum(len(configuration.names.cluster + service) for service in services)
+    ) > _MAX_NAMES_LENGTH:
+        source.refuse(
             "cluster.services",
             "is too long for an EventBridge rule. The names, each prefixed with names.cluster, "
-            f"total {size:,} characters (limit: {_LONGEST_NAMES:,}). Use shorter names",
+            f"total {names_length:,} characters (limit: {_MAX_NAMES_LENGTH:,}). Use shorter names",
         )
     if configuration.adopt.other_roles and not services:
-        origin.refuse("adopt.other_roles", "requires cluster.services. Remove this key")
+        source.refuse("adopt.other_roles", "requires cluster.services. Remove this key")
     if configuration.adopt.other_security_groups and not services:
-        origin.refuse("adopt.other_security_groups", "requires cluster.services. Remove this key")
+        source.refuse("adopt.other_security_groups", "requires cluster.services. Remove this key")
     if configuration.cluster.other_containers and not services:
-        origin.refuse("cluster.other_containers", "requires cluster.services. Remove this key")
-    if services and named and named not in services:
-        origin.refuse("names.service", "must be one of cluster.services, or be omitted")
+        source.refuse("cluster.other_containers", "requires cluster.services. Remove this key")
+    if services and main_service and main_service not in services:
+        source.refuse("names.service", "must be one of cluster.services, or be omitted")
     if configuration.membership == STATIC:
         if not (configuration.counts_votes or configuration.adopt.service):
-            origin.refuse(
+            source.refuse(
                 "raft.dialect",
                 "requires adopt.service because quorumshift cannot create a service for this "
                 "server",
             )
         if configuration.counts_votes and not services:
-            why = "tasks in a shared service have no stable member ID"
-            origin.refuse("cluster.membership", f'"static" requires cluster.services because {why}')
-        _refuse_unused(configuration, origin, _UNUSED_IF_STATIC, "with static membership")
+            reason = "tasks in a shared service have no stable member ID"
+            source.refuse(
+                "cluster.membership", f'"static" requires cluster.services because {reason}'
+            )
+        _reject_unused_keys(configuration, source, _UNUSED_IF_STATIC, "with static membership")
 
 
 KEYS = ConfigExtension(
@@ -186,6 +204,6 @@ KEYS = ConfigExtension(
         "deployment.roll_back_others": "only the guard tracks deployments started by other tools",
     },
     defaults=_DEFAULTS,
-    check=_check,
+    check=_validate_configuration,
     layout=lambda configuration: Layout(watched_alarms=list(configuration.alarms.own)),
 )

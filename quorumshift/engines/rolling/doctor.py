@@ -39,7 +39,7 @@ from quorumshift.guard.service_requirements import (
     safer_percentages,
 )
 
-_WAIT = "fargateTaskRetirementWaitPeriod"
+_RETIREMENT_WAIT_SETTING = "fargateTaskRetirementWaitPeriod"
 
 
 class RollingNeeds(EngineNeeds):
@@ -53,10 +53,16 @@ class RollingNeeds(EngineNeeds):
         check_healthy(checks, cluster, expected.dialect, expected.raft.policy)
 
     def in_place(self, expected: Expected) -> bool:
+        """Return whether the guard is being added to an existing service."""
         return expected.adopt.service
 
     def tried_ports(self, expected: Expected) -> set[int]:
-        return {expected.service.port for one in expected.configuration.checks if one.path}
+        """Return the service's port if a custom check sends HTTP requests to it."""
+        return {
+            expected.service.port
+            for custom_check in expected.configuration.checks
+            if custom_check.path
+        }
 
     def controller_fix(self, expected: Expected, controller: str) -> str:
         return controller_fix(controller)
@@ -67,31 +73,36 @@ NEEDS = RollingNeeds()
 
 @check("deployment")
 def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check the service's percentages, strategy, scheduling and disk."""
+    """Report whether the service's percentages, strategy, scheduling and disk allow replacing one
+    node at a time. A finding without a ``fix`` passes."""
     service, definition = facts[read_service].value, facts[read_definition].value
     if service is None:
         checks.skip(because("the ECS service is missing or unreadable"), "percentages")
         return
     settings = Settings.unprovisioned(expected.configuration)
-    for one in judge(settings, service.described, definition.described if definition else None):
-        if one.name in (CONTROLLER, NETWORK_MODE):  # the group "service" has these
-            checks.skip(because(f"the service's {one.name} is {one.seen}"), "percentages")
-        elif one.unsure:
-            checks.warn(one.name, one.seen, one.fix)
-        elif one.name == "percentages" and one.fix:
-            where = (settings.cluster, service.described["serviceName"])
-            change = safer_percentages(settings, service.described)
+    for finding in judge(settings, service.described, definition.described if definition else None):
+        if finding.name in (CONTROLLER, NETWORK_MODE):  # the group "service" has these
+            checks.skip(because(f"the service's {finding.name} is {finding.seen}"), "percentages")
+        elif finding.unsure:
+            checks.warn(finding.name, finding.seen, finding.fix)
+        elif finding.name == "percentages" and finding.fix:
+            cluster_and_service = (settings.cluster, service.described["serviceName"])
+            correction = safer_percentages(settings, service.described)
             checks.fail(
-                one.name, one.seen, one.fix, service_update(*where, change) if change else ((), ())
+                finding.name,
+                finding.seen,
+                finding.fix,
+                service_update(*cluster_and_service, correction) if correction else ((), ()),
             )
         else:
-            fix = f"{one.fix}. The guard rejects any deployment that doesn't fix this"
-            checks.require(not one.fix, one.name, one.seen, fix)
+            fix = f"{finding.fix}. The guard rejects any deployment that doesn't fix this"
+            checks.require(not finding.fix, finding.name, finding.seen, fix)
 
 
 @check("deployment")
 def check_gates(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check the alarms that hold between two nodes, and report the active deployment."""
+    """Check the alarms that can block the next node's replacement, and report any active
+    deployment."""
     if names := expected.configuration.alarms.own:
         check_named_alarms(checks, facts, names)
     check_active(checks, facts)
@@ -99,17 +110,17 @@ def check_gates(checks: Checklist, expected: Expected, facts: Facts, _: PendingS
 
 @check("deployment")
 def check_bad_versions(checks: Checklist, expected: Expected, _: Facts, __: PendingStacks) -> None:
-    """Check that a bad version is found before it has a majority, and is rolled back."""
-    keys = expected.configuration.deployment
-    if not keys.roll_back_others:
-        seen, fix = RISK_OF_HOLDS.rsplit(". ", 1)
-        checks.warn("bad versions", seen, fix[0].lower() + fix[1:].rstrip("."))
-    if not keys.node_bake_seconds:
-        seen = (
+    """Warn about settings that let a bad version reach a majority, or prevent its rollback."""
+    deployment = expected.configuration.deployment
+    if not deployment.roll_back_others:
+        problem, fix = RISK_OF_HOLDS.rsplit(". ", 1)
+        checks.warn("bad versions", problem, fix[0].lower() + fix[1:].rstrip("."))
+    if not deployment.node_bake_seconds:
+        problem = (
             "with no bake time, a bad version could reach a majority of the voters before it "
             "starts crashing"
         )
-        checks.warn("bake", seen, "remove deployment.node_bake_seconds = 0")
+        checks.warn("bake", problem, "remove deployment.node_bake_seconds = 0")
 
 
 @check("deployment")
@@ -121,14 +132,19 @@ def check_circuit_breaker(
     if not (service and definition):
         return
     settings = Settings.unprovisioned(expected.configuration)
-    one_way = limits_of(settings).one_way
-    if not (keeps_data(definition.described) or (one_way and one_way.external_data)):
+    irreversible_upgrades = limits_of(settings).one_way
+    if not (
+        keeps_data(definition.described)
+        or (irreversible_upgrades and irreversible_upgrades.external_data)
+    ):
         return
-    converts = settings.irreversible or (one_way and one_way.at_first_start)
-    deployments = get_mapping(service.described, "deploymentConfiguration")
-    triggers = (get_mapping(deployments, key) for key in ("deploymentCircuitBreaker", "alarms"))
+    may_convert_data = settings.irreversible or (
+        irreversible_upgrades and irreversible_upgrades.at_first_start
+    )
+    configuration = get_mapping(service.described, "deploymentConfiguration")
+    triggers = (get_mapping(configuration, key) for key in ("deploymentCircuitBreaker", "alarms"))
     rolls_back = any(trigger.get("enable") and trigger.get("rollback") for trigger in triggers)
-    if settings.membership == STATIC and converts and rolls_back:
+    if settings.membership == STATIC and may_convert_data and rolls_back:
         checks.warn(
             "ECS's rollback",
             "after an irreversible upgrade, an automatic ECS rollback may start the old version "
@@ -140,10 +156,13 @@ def check_circuit_breaker(
 @query("ecs:ListAccountSettings")
 def read_retirement_wait(aws: Aws) -> str | None:
     """Read how many days AWS waits between its notice and the retirement of Fargate tasks."""
-    found = paginate(
-        aws("ecs").list_account_settings, "settings", name=_WAIT, effectiveSettings=True
+    settings = paginate(
+        aws("ecs").list_account_settings,
+        "settings",
+        name=_RETIREMENT_WAIT_SETTING,
+        effectiveSettings=True,
     )
-    return next((str(one["value"]) for one in found), None)
+    return next((str(setting["value"]) for setting in settings), None)
 
 
 @query("logs:GetLogEvents")
@@ -157,36 +176,38 @@ def read_due(aws: Aws) -> DuePlan | None:
 
 @check("deployment")
 def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingStacks) -> None:
-    """Check that there is time between the notice of a retirement and its date."""
+    """Check that AWS leaves time between announcing a Fargate task's retirement and stopping it."""
     service, wait, name = facts[read_service].value, facts[read_retirement_wait], "retirement wait"
-    where = (str(service.described.get("launchType")), *service.providers) if service else ()
-    if service and not any(one.startswith("FARGATE") for one in where):
+    capacity_types = (
+        (str(service.described.get("launchType")), *service.providers) if service else ()
+    )
+    if service and not any(capacity.startswith("FARGATE") for capacity in capacity_types):
         checks.not_applicable("the tasks don't run on Fargate", name)
     elif wait.value is None:
         checks.skip(wait.unknown or "ECS did not report the task retirement wait period", name)
     else:
-        seen = f"AWS retires tasks {wait.value} days after sending a notice"
+        message = f"AWS retires tasks {wait.value} days after sending a notice"
         if wait.value == "0":
-            fix = f"set the {_WAIT} account setting to 7. This doesn't restart any tasks"
-            checks.fail(name, seen, fix, account_setting(_WAIT, "7"))
+            fix = f"set the {_RETIREMENT_WAIT_SETTING} account setting to 7. This doesn't restart any tasks"
+            checks.fail(name, message, fix, account_setting(_RETIREMENT_WAIT_SETTING, "7"))
         else:
-            checks.ok(name, seen)
+            checks.ok(name, message)
 
 
 @check("deployment")
 def check_due(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
     """Check that the voters which AWS is going to stop can be replaced in time."""
-    keys, due, name = expected.configuration.deployment, facts[read_due], "due nodes"
+    deployment, due, name = expected.configuration.deployment, facts[read_due], "due nodes"
     if plan := due.value:
-        late = plan.is_too_late(keys.node_minutes * 60 + keys.node_bake_seconds)
+        is_too_late = plan.is_too_late(deployment.node_minutes * 60 + deployment.node_bake_seconds)
         fix = (
             "AWS may stop these tasks before the guard replaces them. Clear whatever is blocking "
             "the replacement, and run `quorumshift deploy` now"
         )
-        checks.require(not late, name, plan.text.rstrip("."), fix)
-    elif not keys.replace_due_nodes:
-        seen = "AWS may retire all the voters at once, and the guard will only notify you"
-        checks.warn(name, seen, "remove deployment.replace_due_nodes = false")
+        checks.require(not is_too_late, name, plan.text.rstrip("."), fix)
+    elif not deployment.replace_due_nodes:
+        problem = "AWS may retire all the voters at once, and the guard will only notify you"
+        checks.warn(name, problem, "remove deployment.replace_due_nodes = false")
     elif due.unknown:
         checks.skip(due.unknown, name)
     else:
@@ -195,80 +216,96 @@ def check_due(checks: Checklist, expected: Expected, facts: Facts, _: PendingSta
 
 @check("Raft")
 def check_server(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check that the tasks run a server that we can read. Before the function Observe exists, only
-    the ports tell."""
-    seen, definition = facts[read_observation].value, facts[read_definition].value
+    """Check that the tasks run the configured type of server.
+
+    Until the ``Observe`` function is installed, only the port mappings can be checked.
+    """
+    observation, definition = facts[read_observation].value, facts[read_definition].value
     kind, port = expected.raft.dialect, expected.raft.port
     fix = (
         "check raft.dialect, raft.port and the security groups, or configure a mapping for the "
         "server's admin API (docs/servers/your-own-raft.md). You can test a node with "
         "`quorumshift raft check`"
     )
-    if seen is not None:
-        cluster = seen.cluster
-        if not any(node.raft_id for node in cluster.nodes) and any(n.ready for n in cluster.nodes):
+    if observation is not None:
+        cluster = observation.cluster
+        if not any(node.raft_id for node in cluster.nodes) and any(
+            node.ready for node in cluster.nodes
+        ):
             checks.fail("server", f"no task responded to {kind} requests on port {port}", fix)
     elif definition is not None and expected.configuration.reaches_nodes:
-        mapped = {each for one in definition.containers for each in one.ports}
+        mapped_ports = {number for container in definition.containers for number in container.ports}
         uses_peer_port = any(
             registry.server_kind(kind).may_use_only_peer_port(container.environment)
             for container in definition.containers
             if expected.raft.peer_port in container.ports
         )
-        if not mapped:
+        if not mapped_ports:
             checks.warn(
                 "server",
                 f"no container maps port {port}",
                 f"if the server isn't listening on that port, {fix}",
             )
-        elif port not in mapped and not uses_peer_port:
-            images = join_sorted(one.image for one in definition.containers if one.ports)
-            seen_there = (
-                f"the port mappings for {images} ({numbers(sorted(mapped)[:10])}) don't include "
+        elif port not in mapped_ports and not uses_peer_port:
+            images = join_sorted(
+                container.image for container in definition.containers if container.ports
+            )
+            problem = (
+                f"the port mappings for {images} ({numbers(sorted(mapped_ports)[:10])}) don't include "
                 f"{kind} port {port}"
             )
             if definition.described.get("networkMode") == "host":  # which needs no mapping
-                checks.warn(
-                    "server", seen_there, f"if the server isn't listening on that port, {fix}"
-                )
+                checks.warn("server", problem, f"if the server isn't listening on that port, {fix}")
             else:
-                skip = "If the node responds, run `quorumshift install --skip-check server`"
-                checks.fail("server", seen_there, f"{fix}. {skip}")
+                skip_advice = "If the node responds, run `quorumshift install --skip-check server`"
+                checks.fail("server", problem, f"{fix}. {skip_advice}")
 
 
 @check("Raft")
 def check_membership(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check that members which count as managed only by default are not static."""
+    """Fail if membership defaults to managed, but the container's settings show that it's
+    static."""
     configuration = expected.configuration
     definition = facts[read_definition].value
     if definition is None or configuration.cluster.membership or configuration.membership == STATIC:
         return
-    node = definition.running_raft(expected.raft_ports, expected.service.container)
-    if node and (
-        why := membership.why_static(expected.raft.dialect, node.environment, node.command)
+    container = definition.running_raft(expected.raft_ports, expected.service.container)
+    if container and (
+        reason := membership.why_static(
+            expected.raft.dialect, container.environment, container.command
+        )
     ):
-        checks.fail("membership", why, membership.FIX)
+        checks.fail("membership", reason, membership.FIX)
 
 
 @check("Raft")
 def check_members(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check that every voter is a task of the services. One that is unreachable may be a task that
-    has just stopped, unless there are more voters than the services want tasks."""
-    seen = facts[read_observation].value
-    if seen is None or not seen.cluster.voters or facts[read_active].value or seen.busy:
+    """Check that every voter runs in one of the configured services, unless the cluster is
+    changing.
+
+    An unreachable voter may be a task that has just stopped, so it counts as external only if there
+    are more voters than desired tasks.
+    """
+    observation = facts[read_observation].value
+    if (
+        observation is None
+        or not observation.cluster.voters
+        or facts[read_active].value
+        or observation.busy
+    ):
         return
-    surplus = len(seen.cluster.voters) > seen.cluster.desired
-    strangers = [
+    has_extra_voters = len(observation.cluster.voters) > observation.cluster.desired
+    external_voters = [
         node.address
-        for node in seen.cluster.voters
-        if not (node.task or node.stopping) and (node.report or surplus)
+        for node in observation.cluster.voters
+        if not (node.task or node.stopping) and (node.report or has_extra_voters)
     ]
     services = join_sorted(expected.configuration.ecs_services)
     checks.require(
-        not strangers,
+        not external_voters,
         "members",
-        f"found voters running outside {services}: {join_sorted(strangers)}"
-        if strangers
+        f"found voters running outside {services}: {join_sorted(external_voters)}"
+        if external_voters
         else f"all voters run in {services}",
         "add the voter's ECS service to cluster.services, or remove the member. The guard can "
         "only lock tasks in the listed services",

@@ -1,7 +1,10 @@
-"""Lists the functions of a guard, and the roles that they share.
+"""Lists the guard's Lambda functions, and the IAM roles that they share.
 
-There are no hooks, so nothing answers for a hook that died, and no event wakes an execution. The
-functions of blue/green's handover stay for the executions that an upgrade from 0.2.0 finds running.
+The guard has no hooks, so it needs no function to answer for a crashed hook, and no event wakes an
+execution. It keeps the handover's functions for executions that are still running during an upgrade
+from 0.2.0.
+
+A ``#suffix`` on an IAM action selects the resource on which the action is granted.
 """
 
 from __future__ import annotations
@@ -74,7 +77,7 @@ _BUILDS = ("StartBuild", "PollBuild")
 
 
 class _Role(NamedTuple):
-    """``actions``: what all its ``functions`` may do."""
+    """An IAM role: the Lambda functions that share it, and the actions that it allows."""
 
     functions: tuple[str, ...]
     actions: tuple[str, ...]
@@ -111,11 +114,11 @@ _ROLES = {
     SAVE_SNAPSHOT: _Role((SAVE_SNAPSHOT,), (*_OBSERVE, *WRITE_EVIDENCE)),
     RECOVER: _Role((RECOVER,), (*_OBSERVE, *_WRITE_STATE, *_START_REPAIR)),
 }
-_POLL: dict[str, Any] = {"timeout_seconds": 290, "memory": 512}
+_POLL_RESOURCES: dict[str, Any] = {"timeout_seconds": 290, "memory": 512}
 """A poll plans and acts, so it gets the memory of ``Plan`` and the time of ``Act``."""
-_CHANGES: Mapping[str, Mapping[str, Any]] = {
-    "PollDeployment": _POLL,
-    "PollRollback": _POLL | {"description": STATES["RollingBack"].comment},
+_SPEC_OVERRIDES: Mapping[str, Mapping[str, Any]] = {
+    "PollDeployment": _POLL_RESOURCES,
+    "PollRollback": _POLL_RESOURCES | {"description": STATES["RollingBack"].comment},
     "MakeRoom": {"reaches_nodes": False},
     "NotifyFailed": {"reaches_nodes": False},
     RECONCILE: {"description": "Locks the voters and tracks deployments started by any tool"},
@@ -138,19 +141,20 @@ _RELEASE_LOCKS = FunctionSpec(
 )
 
 
-def specs(usual: Mapping[str, FunctionSpec]) -> dict[str, FunctionSpec]:
-    """Return all functions that a guard can have."""
-    found = {}
-    repair = FunctionSpec(REPAIR, (), STATES[REPAIR].comment, reaches_nodes=True, **_POLL)
-    usual = {**usual, REPAIR: repair}
+def specs(default_specs: Mapping[str, FunctionSpec]) -> dict[str, FunctionSpec]:
+    """Return every Lambda function that a guard can have, by applying the guard's roles,
+    descriptions and handlers to the default specs."""
+    guard_specs = {}
+    repair = FunctionSpec(REPAIR, (), STATES[REPAIR].comment, reaches_nodes=True, **_POLL_RESOURCES)
+    default_specs = {**default_specs, REPAIR: repair}
     for role, (functions, actions) in _ROLES.items():
         for name in functions:
-            description = ROLLING_COMMENTS.get(name, usual[name].description)
-            spec = replace(usual[name], role=role, actions=actions, description=description)
-            found[name] = replace(spec, **_CHANGES.get(name, {}))
+            description = ROLLING_COMMENTS.get(name, default_specs[name].description)
+            spec = replace(default_specs[name], role=role, actions=actions, description=description)
+            guard_specs[name] = replace(spec, **_SPEC_OVERRIDES.get(name, {}))
     for name in _OWN_HANDLERS:
-        found[name] = replace(found[name], module=f"tasks.rolling.{snake(name)}")
-    return found | {RELEASE_LOCKS: _RELEASE_LOCKS}
+        guard_specs[name] = replace(guard_specs[name], module=f"tasks.rolling.{snake(name)}")
+    return guard_specs | {RELEASE_LOCKS: _RELEASE_LOCKS}
 
 
 def unused(configuration: Configuration) -> set[str]:

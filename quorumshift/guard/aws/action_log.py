@@ -1,8 +1,7 @@
-"""Logs each action as one line of JSON.
+"""Logs each of the guard's actions as one line of JSON.
 
-The line goes through ``logging`` at once, which in a function is its own log. It also goes to the
-stream ``actions`` of the evidence log, where ``history --actions`` finds those of all functions and
-commands together. That call waits while steps follow each other, and its failure stops nothing.
+Each line goes to ``logging`` at once. It also goes to the evidence log's ``actions`` stream, which
+``history --actions`` reads. That write is deferred during a batch, and its failure stops nothing.
 
 A step that keeps failing appears once or twice a minute, with its error. ``quorumshift schema
 actions`` describes the format.
@@ -36,7 +35,7 @@ from quorumshift.guard.model.actions import (
 )
 
 STREAM = "actions"
-_LONGEST_TEXT = 1000
+_MAX_TEXT_LENGTH = 1000
 _REPEATED_SECONDS = 60.0
 """An action that is tried again and again with the same result gets one line in this time."""
 
@@ -58,7 +57,7 @@ OF_FUNCTIONS.propagate = False
 
 @dataclass
 class ActionLog:
-    """The log of one invocation or command. ``by``, ``execution``: see ``LoggedAction``."""
+    """The log of one Lambda invocation or CLI command. ``by`` is who requested the actions."""
 
     store: Store
     logger: logging.Logger
@@ -69,7 +68,11 @@ class ActionLog:
     _last: LoggedAction | None = field(default=None, init=False)
 
     def add(self, action: Action, result: Result) -> None:
-        """Log an action. Bookkeeping goes to ``logging`` alone, at the level for debugging."""
+        """Log an action and its result, unless it repeats the previous line during a batch.
+
+        An action without a name is bookkeeping. It goes only to ``logging``, at debug level unless
+        it failed.
+        """
         line = self._line(action, result)
         last = self._last
         if (
@@ -91,7 +94,7 @@ class ActionLog:
 
     @contextlib.contextmanager
     def batch(self) -> Iterator[None]:
-        """Keep the lines from the evidence log until the block ends, or :meth:`flush` is called."""
+        """Defer writes to the evidence log until the outermost batch ends or is flushed."""
         self._batches += 1
         try:
             yield
@@ -106,37 +109,37 @@ class ActionLog:
             self.flush()
 
     def flush(self) -> None:
-        """Write the waiting lines to the evidence log, as far as that answers."""
+        """Try to write the buffered lines to the evidence log. Older guards without a table get
+        none."""
         if self._waiting and self.store.has_table:
-            self.store.audit(self._write)
+            self.store.audit(self._write_buffered_lines)
 
-    def _write(self) -> None:
+    def _write_buffered_lines(self) -> None:
         lines = list(self._waiting)
         self.store.stream(LoggedAction, STREAM).write(*lines)
         del self._waiting[: len(lines)]
 
-    def newest(self, most: int) -> list[LoggedAction]:
+    def newest(self, limit: int) -> list[LoggedAction]:
         """Read the last lines of all functions and commands, newest first."""
-        lines = islice(self.store.stream(LoggedAction, STREAM).newest_first(), most)
+        lines = islice(self.store.stream(LoggedAction, STREAM).newest_first(), limit)
         return sorted(dict.fromkeys(lines), key=lambda line: -line.at)
 
     def _line(self, action: Action, result: Result) -> LoggedAction:
-        """Describe an action and its result."""
-        name, is_done, detail = describe(action, result)
+        name, succeeded, detail = describe(action, result)
         return LoggedAction(
             at=result.at,
             action=name,
             node=action.node,
-            why=action.why[:_LONGEST_TEXT],
+            why=action.why[:_MAX_TEXT_LENGTH],
             by=self.by,
-            result="ok" if is_done else "failed",
-            detail=detail[:_LONGEST_TEXT],
+            result="ok" if succeeded else "failed",
+            detail=detail[:_MAX_TEXT_LENGTH],
             execution=self.execution,
         )
 
 
 def describe(action: Action, result: Result) -> tuple[str, bool, str]:
-    """Return what the log calls an action, whether it has succeeded, and its detail."""
+    """Return the action's name in the log, whether it succeeded, and a detail such as its error."""
     name = action.name or type(action).__name__
     if isinstance(action, TakeStep):
         name = action.step.kind.value
@@ -157,5 +160,5 @@ def describe(action: Action, result: Result) -> tuple[str, bool, str]:
         case CheckNode():
             return name, value.passed, ""
         case SaveSnapshot():
-            return name, True, value[0]
+            return name, True, value[0]  # the snapshot's location
     return name, True, value if isinstance(value, str) else ""

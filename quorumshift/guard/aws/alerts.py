@@ -1,4 +1,7 @@
-"""Sends a message with the attributes that subscribers filter by, and stores the open troubles."""
+"""Publishes notifications, and tracks the *open* alerts: those not yet reported as resolved.
+
+Open alerts are stored in DynamoDB, or in the evidence log while DynamoDB is unavailable.
+"""
 
 from __future__ import annotations
 
@@ -27,32 +30,42 @@ from quorumshift.ports.system import Topic
 
 
 def send(action: Publish, guard: str, topic: Topic, store: Store) -> None:
-    """Publish a message. No fault of the table holds it back."""
+    """Publish a notification with the attributes that subscribers filter by, even if DynamoDB is
+    down.
+
+    A critical alert that can wait is sent as a warning. If its kind has a resolved notification
+    (``all_clear``), the alert is also recorded as open or closed.
+    """
     notification = action.notification
     kind = kind_of(notification.event or classify(notification.subject))
-    is_over = notification.resolved
-    can_wait = _has_only_warned(kind, store) if is_over else action.can_wait
-    pages = kind.severity is Severity.CRITICAL
-    severity = Severity.WARNING if pages and can_wait else kind.severity
+    is_resolved = notification.resolved
+    can_wait = _has_only_warned(kind, store) if is_resolved else action.can_wait
+    is_critical = kind.severity is Severity.CRITICAL
+    severity = Severity.WARNING if is_critical and can_wait else kind.severity
     attributes = {"severity": severity.value, "event": kind.event.value, "guard": guard}
     if kind.all_clear:
-        attributes["state"] = "over" if is_over else "open"
+        attributes["state"] = "over" if is_resolved else "open"
     topic.publish(notification.subject, notification.message, attributes)
-    if is_over:
-        _forget(kind, store)
+    if is_resolved:
+        _close_alert(kind, store)
     elif kind.all_clear:
-        _remember(OpenAlert(kind.event, store.clock.now(), severity is Severity.CRITICAL), store)
+        _record_open_alert(
+            OpenAlert(kind.event, store.clock.now(), severity is Severity.CRITICAL), store
+        )
 
 
 def open_troubles(store: Store) -> tuple[OpenAlert, ...]:
-    """Read the troubles that have had no all-clear. Raises ``Transient``."""
+    """Read and merge the open alerts in DynamoDB and the evidence log. Raises ``Transient``."""
     stored = tuple(store.named(Journal.TROUBLES).newest_first())
-    return reduce(after_report, _logged(store), stored)
+    return reduce(after_report, _read_logged_alerts(store), stored)
 
 
 def gap_of_error(error: Exception, settings: Settings) -> ProtectionGap:
-    """Return the gap of a guard that fails with this error. CloudFormation does not notice that a
-    table was deleted, so ``install`` would not bring it back."""
+    """Describe an error that stops the guard as a protection gap, with advice.
+
+    A deleted table must be recreated by hand. CloudFormation doesn't notice the deletion, so
+    ``install`` wouldn't restore it.
+    """
     gap = cannot_observe(str(error))
     if settings.observe_only:  # it has no locks
         gap = replace(gap, fix="run `quorumshift doctor`")
@@ -72,40 +85,44 @@ def gap_of_error(error: Exception, settings: Settings) -> ProtectionGap:
 
 
 def _has_only_warned(kind: AlertKind, store: Store) -> bool:
-    """Whether the trouble is known to have paged nobody. Then its all-clear does not either."""
+    """Return whether the open alert is known to have paged nobody, in which case its resolved
+    notification shouldn't either."""
     with contextlib.suppress(Transient):
-        troubles = open_troubles(store)
-        return any(trouble.event == kind.event and not trouble.has_paged for trouble in troubles)
+        alerts = open_troubles(store)
+        return any(alert.event == kind.event and not alert.has_paged for alert in alerts)
     return False
 
 
-def _remember(trouble: OpenAlert, store: Store) -> None:
-    """Store that a trouble was reported. The table itself may be the trouble."""
+def _record_open_alert(alert: OpenAlert, store: Store) -> None:
+    """Store an open alert, falling back to the evidence log, since the alert may be about
+    DynamoDB."""
     try:
-        store.named(Journal.TROUBLES).change(lambda known: after_report(known, trouble))
+        store.named(Journal.TROUBLES).change(lambda alerts: after_report(alerts, alert))
     except Transient:
-        _log(after_report(_logged(store), trouble), store)
+        _write_logged_alerts(after_report(_read_logged_alerts(store), alert), store)
 
 
-def _forget(kind: AlertKind, store: Store) -> None:
-    """Forget that a trouble was reported. If that fails, its all-clear is repeated."""
+def _close_alert(kind: AlertKind, store: Store) -> None:
+    """Delete an open alert and its deduplication keys, so that it can be sent again. If this fails,
+    the resolved notification is repeated."""
     with contextlib.suppress(Transient):
         store.sent.causes.change(
             lambda causes: tuple(cause for cause in causes if not cause.startswith(kind.causes))
         )
-        store.named(Journal.TROUBLES).change(lambda known: after_all_clear(known, kind.event))
-    logged = _logged(store)
-    if (left := after_all_clear(logged, kind.event)) != logged:
-        _log(left, store)
+        store.named(Journal.TROUBLES).change(lambda alerts: after_all_clear(alerts, kind.event))
+    logged = _read_logged_alerts(store)
+    if (remaining := after_all_clear(logged, kind.event)) != logged:
+        _write_logged_alerts(remaining, store)
 
 
-def _logged(store: Store) -> tuple[OpenAlert, ...]:
-    """Read the open troubles in the log, as far as that answers."""
+def _read_logged_alerts(store: Store) -> tuple[OpenAlert, ...]:
+    """Read the open alerts in the evidence log, or return none if the log is unavailable."""
     lines = [Logged()]
     stream = store.stream(Logged, Journal.TROUBLES.value)
     store.audit(lambda: lines.append(stream.read() or Logged()))
     return lines[-1].troubles
 
 
-def _log(troubles: tuple[OpenAlert, ...], store: Store) -> None:
-    store.audit(lambda: store.stream(Logged, Journal.TROUBLES.value).write(Logged(troubles)))
+def _write_logged_alerts(alerts: tuple[OpenAlert, ...], store: Store) -> None:
+    """Write the open alerts to the evidence log, ignoring a failure."""
+    store.audit(lambda: store.stream(Logged, Journal.TROUBLES.value).write(Logged(alerts)))

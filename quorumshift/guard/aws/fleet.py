@@ -40,35 +40,35 @@ from quorumshift.ports.raft import RaftControl
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import GreenTask, Roster
 
-_AT_ONCE = 10
+_MAX_SERVICES_PER_CALL = 10
 """The most services that one call of DescribeServices takes."""
-_FEW_SERVICES = 9
-_LISTINGS_A_SECOND = 15
+_MAX_UNPACED_SERVICES = 9
+_MAX_LISTINGS_PER_SECOND = 15
 """An account may read tasks 20 times a second, after a burst of 100 (ECS API Reference, "Request
 throttling")."""
 TOO_MANY = "active deployments exist"
 """ECS refuses a sixth unfinished deployment with these words (aws/containers-roadmap 2836)."""
-_END_ONE = (
+_TOO_MANY_ADVICE = (
     " A deployment stays active as long as it has a task, even a locked one. Finish the latest "
     "deployment with `quorumshift resume`, or roll it back with `quorumshift stop`"
 )
 _STARTING = ("PROVISIONING", "PENDING")
 Listings = Mapping[str, TaskListing]
-"""By service."""
+"""The tasks of each service, by service name."""
 _NO_SUCH_REVISION = ("ClientException", "InvalidParameterException")
 
 
 def is_full(error: Exception | None) -> bool:
-    """Whether ECS has refused a deployment because the service has too many."""
+    """Return whether ECS rejected a deployment because the service has too many unfinished ones."""
     return isinstance(error, DeploymentRefused) and TOO_MANY in str(error)
 
 
-def _time_of(task: Mapping[str, Any], key: str) -> float:
-    """Return one of a task's times in epoch seconds; 0: it has none."""
+def _get_timestamp(task: Mapping[str, Any], key: str) -> float:
+    """Return the task's time under ``key`` in epoch seconds, or 0 if it isn't set."""
     return float(task[key].timestamp()) if task.get(key) else 0.0
 
 
-def _task_sets(service: Mapping[str, Any]) -> list[dict[str, Any]]:
+def _build_task_sets(service: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return a service's deployments in the shape of task sets."""
     return [
         {**deployment, "externalId": deployment["id"]}
@@ -94,8 +94,13 @@ class Fleet:
         pace: Clock | None = None,
         find_volumes: Callable[[Mapping[str, Any]], tuple[str, ...]] | None = None,
     ) -> None:
-        """``aliases``, ``locate``: see :class:`EcsService`. ``pace``: for a function, which lists
-        again and again. ``find_volumes``: returns ``Task.volumes`` for a task definition."""
+        """Create a reader for each service.
+
+        ``aliases``: other names that the node's container may have.
+        ``locate``: finds a task's address through its container instance.
+        ``pace``: the clock for rate limiting, which Lambda functions need because they list often.
+        ``find_volumes``: returns a task definition's persistent mount points.
+        """
         self._find_volumes = find_volumes
         self._pace = pace
         self._ecs = ecs
@@ -104,7 +109,7 @@ class Fleet:
         self._denied: set[str] = set()
         self._readers = {
             service: EcsService(
-                ecs, cluster, service, container, _task_sets, aliases, locate, self.definition
+                ecs, cluster, service, container, _build_task_sets, aliases, locate, self.definition
             )
             for service in services
         }
@@ -117,7 +122,7 @@ class Fleet:
         """Return the active services in the configured order, and the names of the others."""
         active = {
             service["serviceName"]: ServiceState(service)
-            for names in chunks(list(self._readers), _AT_ONCE)
+            for names in chunks(list(self._readers), _MAX_SERVICES_PER_CALL)
             for service in self._ecs.describe_services(
                 cluster=self._cluster, services=names, include=["TAGS"]
             )["services"]
@@ -137,12 +142,16 @@ class Fleet:
         return services
 
     def given_up_since(self, at: float) -> str:
-        """Return the event with which ECS has given up a deployment since then, or empty."""
+        """Return the text of an event after ``at`` in which ECS gave up on a deployment, or an
+        empty string."""
         return next(filter(None, (service.given_up_since(at) for service in self.services())), "")
 
     def survey(self) -> tuple[ServiceState, ...]:
-        """Describe all services with their tasks. The policy for an earlier release's `stop` allows
-        no task to be read; then the revisions alone must do."""
+        """Describe all services, including their tasks.
+
+        An earlier release's IAM policy for ``stop`` doesn't allow reading tasks. In that case, warn
+        once and return the services without tasks.
+        """
         services = self.services()
         try:
             return self.with_listed_tasks(services)
@@ -159,18 +168,19 @@ class Fleet:
             return services
 
     def with_listed_tasks(self, services: tuple[ServiceState, ...]) -> tuple[ServiceState, ...]:
-        """List the tasks of these services, and add them."""
+        """Fetch these services' tasks from ECS, and return the services with the tasks attached."""
         names = [service.name for service in services]
-        read = self._list(names, {}, with_locks=False)
-        return self.with_tasks(services, dict(zip(names, read, strict=True)))
+        listings = self._list(names, {}, with_locks=False)
+        return self.with_tasks(services, dict(zip(names, listings, strict=True)))
 
     def with_tasks(
-        self, services: Sequence[ServiceState], read: Listings
+        self, services: Sequence[ServiceState], listings: Listings
     ) -> tuple[ServiceState, ...]:
-        """Add to the services what was read of their tasks."""
+        """Return the services with their listed tasks, oldest first, and their primary revision's
+        version."""
 
         def oldest_first(name: str) -> list[dict[str, Any]]:
-            return sorted(read[name].tasks, key=lambda task: str(task.get("createdAt")))
+            return sorted(listings[name].tasks, key=lambda task: str(task.get("createdAt")))
 
         return tuple(
             replace(
@@ -185,6 +195,7 @@ class Fleet:
         )
 
     def _parse_task(self, service: str, task: dict[str, Any]) -> RanTask:
+        """Convert an entry from DescribeTasks, including the version that the task runs."""
         status = task.get("lastStatus")
         exited = any("exitCode" in container for container in task.get("containers") or ())
         starting = status in _STARTING or task.get("stopCode") == "TaskFailedToStart"
@@ -196,13 +207,16 @@ class Fleet:
             started=exited or not starting,
             healthy=status == "RUNNING" and task.get("healthStatus") != "UNHEALTHY",
             failure=self._readers[service].failure_of(task),
-            created=_time_of(task, "createdAt"),
-            pulled=_time_of(task, "pullStartedAt"),
-            exited=_time_of(task, "executionStoppedAt") or _time_of(task, "stoppedAt"),
+            created=_get_timestamp(task, "createdAt"),
+            pulled=_get_timestamp(task, "pullStartedAt"),
+            exited=_get_timestamp(task, "executionStoppedAt") or _get_timestamp(task, "stoppedAt"),
         )
 
     def planned(self, revision: str) -> Version:
-        """Return what a revision (ARN) says of its version; nothing if it was deleted."""
+        """Return the images and settings that a revision (ARN) specifies, and cache them.
+
+        For a deleted revision, the version has only the ARN, and its ``settings`` are empty.
+        """
         if revision not in self._planned:  # a revision never changes
             try:
                 definition = self.definition(revision)
@@ -219,39 +233,49 @@ class Fleet:
         """Whether a revision (ARN) still exists, and has the containers of another definition."""
         if not self.planned(revision).settings:
             return False
-        own = images.without_pins(self.definition(revision))
+        definition = images.without_pins(self.definition(revision))
         key = "containerDefinitions"
-        return bool(own[key] == images.without_pins(other)[key])
+        return bool(definition[key] == images.without_pins(other)[key])
 
     def listings(
-        self, names: Sequence[str], known: Mapping[str, Sequence[str]] | None = None
+        self, names: Sequence[str], cached_arns: Mapping[str, Sequence[str]] | None = None
     ) -> Listings:
-        """Read the tasks of these services. ``known``: see :func:`list_tasks`."""
-        return dict(zip(names, self._list(names, known or {}, with_locks=True), strict=True))
+        """Fetch these services' tasks and locks. ``cached_arns`` holds task ARNs from an earlier
+        listing, which saves one ListTasks call for each of its services."""
+        return dict(zip(names, self._list(names, cached_arns or {}, with_locks=True), strict=True))
 
     def _list(
-        self, names: Sequence[str], known: Mapping[str, Sequence[str]], *, with_locks: bool
+        self, names: Sequence[str], cached_arns: Mapping[str, Sequence[str]], *, with_locks: bool
     ) -> list[TaskListing]:
         """List the tasks. After a listing of many services, wait until the quota has recovered."""
-        clock = self._pace if len(names) > _FEW_SERVICES else None
-        began = clock.now() if clock else 0.0
-        listings = list_tasks(self._ecs, self._cluster, names, known, with_locks=with_locks)
+        clock = self._pace if len(names) > _MAX_UNPACED_SERVICES else None
+        started_at = clock.now() if clock else 0.0
+        listings = list_tasks(self._ecs, self._cluster, names, cached_arns, with_locks=with_locks)
         if clock:
-            calls = 2 * len(names) - len(known)
-            clock.sleep(max(0.0, began + calls / _LISTINGS_A_SECOND - clock.now()))
+            calls = 2 * len(names) - len(cached_arns)
+            clock.sleep(max(0.0, started_at + calls / _MAX_LISTINGS_PER_SECOND - clock.now()))
         return listings
 
-    def described(self, listed: Mapping[str, Sequence[str]], running: Sequence[str]) -> Listings:
-        """Like :meth:`listings`, for tasks that were listed before. Only ``running`` ones can be
-        protected."""
+    def described(
+        self, arns_by_service: Mapping[str, Sequence[str]], running: Sequence[str]
+    ) -> Listings:
+        """Describe tasks whose ARNs are already known, without listing them again. Locks are read
+        only for the ``running`` tasks, since no others can be protected."""
         reader = TaskLocks(self._ecs, self._cluster)
         locks = reader.protected_until(running)
-        return dict(zip(listed, reader.listings([*listed.values()], locks), strict=True))
+        return dict(
+            zip(arns_by_service, reader.listings([*arns_by_service.values()], locks), strict=True)
+        )
 
     def tasks(
         self, services: Sequence[ServiceState], *, deploying: bool, read: Listings | None = None
     ) -> tuple[Roster, tuple[ServiceTasks, ...]]:
-        """Return the tasks of all services, and of each one. ``read``: if they have been read."""
+        """Return the whole cluster's roster, and a summary of each service's tasks.
+
+        The tasks are fetched unless ``listings`` is given. A single service's roster colours its
+        primary deployment blue, so its other tasks are outdated. The cluster's roster recolours
+        them as the class describes.
+        """
         read = read or self.listings([service.name for service in services])
         rosters = [
             self._readers[service.name].roster_of(read[service.name], dict(service.described), None)
@@ -270,13 +294,13 @@ class Fleet:
             for service, roster in zip(services, rosters, strict=True)
         )
         outdated = frozenset().union(*(service.outdated for service in service_tasks))
-        current = Colour.GREEN if deploying or outdated else Colour.BLUE
+        current_colour = Colour.GREEN if deploying or outdated else Colour.BLUE
         volumes = self._read_volumes(read)
-        joined = Roster(
+        cluster_roster = Roster(
             tasks=tuple(
                 replace(
                     task,
-                    colour=Colour.BLUE if task.arn in outdated else current,
+                    colour=Colour.BLUE if task.arn in outdated else current_colour,
                     volumes=volumes.get(task.arn, ()),
                 )
                 for roster in rosters
@@ -290,25 +314,25 @@ class Fleet:
             scaled_in=rosters[0].scaled_in if len(rosters) == 1 else None,
             unreadable=tuple(tag for roster in rosters for tag in roster.unreadable),
         )
-        return joined, service_tasks
+        return cluster_roster, service_tasks
 
-    def _read_volumes(self, read: Listings) -> dict[str, tuple[str, ...]]:
+    def _read_volumes(self, listings: Listings) -> dict[str, tuple[str, ...]]:
         """Return the persistent mount points of each task whose revision still exists."""
         if self._find_volumes is None:
             return {}
         return {
             task["taskArn"]: self._find_volumes(self.definition(task["taskDefinitionArn"]))
-            for listing in read.values()
+            for listing in listings.values()
             for task in listing.tasks
             if self.planned(task["taskDefinitionArn"]).keeps_data
         }
 
     def roster(self, deployment: str | None) -> Roster:
-        """See ``ports.TaskDiscovery``."""
+        """List the tasks of all services. If a deployment is given, the current tasks are green."""
         return self.tasks(self.services(), deploying=deployment is not None)[0]
 
     def running(self, deployment: str) -> tuple[GreenTask, ...]:
-        """Return what the current tasks run."""
+        """Return the running tasks of each service's primary deployment."""
         readers = ((self._readers[service.name], service.primary.id) for service in self.services())
         return tuple(task for service, primary in readers for task in service.running(primary))
 
@@ -319,7 +343,7 @@ class Fleet:
         )
 
     def revisions(self) -> dict[str, str]:
-        """Address of a running task → ARN of its task definition."""
+        """Map each running task's address to its task definition's ARN."""
         return {
             address: arn
             for reader in self._readers.values()
@@ -331,7 +355,8 @@ class Fleet:
         return self._first.live()
 
     def digest(self, revision: str) -> str:
-        """Return the digest that the first service runs with this revision; empty: none."""
+        """Return the image digest that the first service runs with this revision, or an empty
+        string."""
         return self._first.digest(revision)
 
     def deploy(
@@ -340,7 +365,7 @@ class Fleet:
         """Start a deployment of one service. ``changes``: further parameters of UpdateService.
         Raises ``DeploymentRefused``."""
         try:
-            answer = self._ecs.update_service(
+            response = self._ecs.update_service(
                 cluster=self._cluster,
                 service=service,
                 taskDefinition=revision,
@@ -350,18 +375,18 @@ class Fleet:
         except ClientError as error:
             raise DeploymentRefused(
                 f"ECS rejected the deployment of {revision.rpartition('/')[2]} to service "
-                f"{service}: {aws_error_message(error)}{_END_ONE if TOO_MANY in aws_error_message(error) else ''}"
+                f"{service}: {aws_error_message(error)}{_TOO_MANY_ADVICE if TOO_MANY in aws_error_message(error) else ''}"
             ) from error
-        primary = ServiceState(answer["service"]).primary
+        primary = ServiceState(response["service"]).primary
         if primary.revision != revision:
             raise Transient(f"the new deployment of {service} is not visible in ECS yet; try again")
         return primary
 
     def tag(self, service: ServiceState, tags: Mapping[str, str]) -> None:
         """Set tags of a service. Raises ``ChangeRefused``."""
-        listed = [{"key": key, "value": value} for key, value in tags.items()]
+        ecs_tags = [{"key": key, "value": value} for key, value in tags.items()]
         try:
-            self._ecs.tag_resource(resourceArn=service.described["serviceArn"], tags=listed)
+            self._ecs.tag_resource(resourceArn=service.described["serviceArn"], tags=ecs_tags)
         except ClientError as error:
             if missing_action(error):
                 raise
@@ -375,11 +400,13 @@ class Fleet:
 
     def abandon(self, service: str) -> bool:
         """Have ECS roll back the service's running deployment. Returns whether there was one."""
-        which: dict[str, Any] = {"cluster": self._cluster, "service": service}
-        listing = self._ecs.list_service_deployments
+        arguments: dict[str, Any] = {"cluster": self._cluster, "service": service}
+        list_page = self._ecs.list_service_deployments
         running = ["PENDING", "IN_PROGRESS"]
         try:
-            deployments = list(paginate(listing, "serviceDeployments", status=running, **which))
+            deployments = list(
+                paginate(list_page, "serviceDeployments", status=running, **arguments)
+            )
             for deployment in deployments:
                 self._ecs.stop_service_deployment(
                     serviceDeploymentArn=deployment["serviceDeploymentArn"], stopType="ROLLBACK"
@@ -401,11 +428,12 @@ class NamedAlarms:
     names: tuple[str, ...]
 
     def describe(self) -> tuple[Alarm, ...]:
-        """Read the state of each."""
+        """Read each alarm's state from CloudWatch."""
         return alarms_of(self.cloudwatch, AlarmConfiguration(self.names, off=False))
 
     def firing_since(self) -> dict[str, float]:
-        """Return each one that fires, with when it began to, in epoch seconds."""
+        """Map each firing alarm to when it began firing, in epoch seconds, or infinity if
+        unknown."""
         firing = (
             alarm
             for alarm in described(self.cloudwatch, self.names)
@@ -430,23 +458,25 @@ class NamedMembers:
         return getattr(self._raft, name)
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """Ask all addresses at once."""
+        """Query the nodes, and replace each member's DNS name with the address of the task that
+        reports its ID. Drop a report made under a DNS name if the same member also reported by IP.
+        """
         view = self._raft.observe(addresses)
-        address_of = {
+        address_by_id = {
             report.raft_id: address for address, report in view.reports.items() if _is_ip(address)
         }
         members = tuple(
             member
             if _is_ip(member.address)
-            else replace(member, address=address_of.get(member.raft_id, member.address))
+            else replace(member, address=address_by_id.get(member.raft_id, member.address))
             for member in view.members
         )
         reports = {
             address: report
             for address, report in view.reports.items()
-            if _is_ip(address) or report.raft_id not in address_of
+            if _is_ip(address) or report.raft_id not in address_by_id
         }
-        # That its task may be gone matters only to whoever would remove it.
+        # Failing to locate a member's task matters only for removals, and static members stay.
         harmless = {member.why_not_located() for member in view.members}
         unknown = tuple(text for text in view.unknown if text not in harmless)
         return replace(view, members=members, reports=reports, unknown=unknown)

@@ -1,7 +1,8 @@
-"""Reads versions from ECS's descriptions, and finds the revision that runs a version again.
+"""Parses versions from task definitions, and finds a revision that runs an earlier version again.
 
-If a tag may name another image by now, that revision is a *pinned* copy: it names the digest. A
-Docker label keeps the team's own reference, so the copy can be told from theirs, and undone.
+If a tag may have moved to another image, that revision is a *pinned* copy, which refers to the
+image by digest. A Docker label keeps the original reference, so that a pin can be recognised and
+undone.
 """
 
 from __future__ import annotations
@@ -32,43 +33,46 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 
 Json = Mapping[str, Any]
-_OF_ONE_REVISION = {
+_NOT_TASK_SETTINGS = {
     *("taskDefinitionArn", "revision", "status", "compatibilities", "requiresAttributes"),
     *("registeredAt", "registeredBy", "deregisteredAt", "deleteRequestedAt"),
     "containerDefinitions",
 }
-"""What ECS says of a revision, and is no setting of the whole task."""
-_UNORDERED = ("environment", "secrets")
-_NOT_THERE = ("ImageNotFoundException", "RepositoryNotFoundException")
+"""The keys of a task definition that aren't task-level settings."""
+_UNORDERED_LISTS = ("environment", "secrets")
+_NOT_FOUND_ERRORS = ("ImageNotFoundException", "RepositoryNotFoundException")
 
 
-def planned(revision: str, definition: Json, deployed: Collection[str]) -> Version:
-    """Return what a revision says of its version. ``deployed``: the names of that container."""
+def planned(revision: str, definition: Json, node_containers: Collection[str]) -> Version:
+    """Return a revision's images and a fingerprint of its other settings. The image of the
+    container named in ``node_containers`` comes first."""
     containers = sorted(
         definition.get("containerDefinitions") or (),
-        key=lambda container: (container["name"] not in deployed, container["name"]),
+        key=lambda container: (container["name"] not in node_containers, container["name"]),
     )
     text = json.dumps(
-        [_task_settings(definition), *map(_container_settings, containers)],
+        [_normalize_task_settings(definition), *map(_normalize_container_settings, containers)],
         sort_keys=True,
         default=str,
     )
-    images = tuple(map(_image_of, containers))
+    images = tuple(map(_parse_image, containers))
     return Version(revision, images, fingerprint(text), keeps_data=keeps_data(definition))
 
 
 def named_settings(definition: Json) -> frozenset[tuple[str, str]]:
-    """Return the name and the value of each setting of a revision, without its images. A variable
-    or a secret is a setting of its own."""
+    """Return a revision's settings, except images, as comparable (name, value) pairs.
+
+    Each environment variable and secret is a separate setting. Values include the container's name.
+    """
     settings = set[tuple[str, str]]()
     for part in (
-        _task_settings(definition),
-        *map(_container_settings, definition.get("containerDefinitions") or ()),
+        _normalize_task_settings(definition),
+        *map(_normalize_container_settings, definition.get("containerDefinitions") or ()),
     ):
         for key, value in part.items():
             entries = (
                 {f"{key}.{entry['name']}": entry for entry in value}
-                if key in _UNORDERED
+                if key in _UNORDERED_LISTS
                 else {key: value}
             )
             settings |= {(name, str((part.get("name"), entry))) for name, entry in entries.items()}
@@ -76,7 +80,8 @@ def named_settings(definition: Json) -> frozenset[tuple[str, str]]:
 
 
 def pulled(version: Version, task: Json) -> Version:
-    """Return the version of one task of that revision."""
+    """Return the version with the digests that this task pulled, and the task's ECS deployment
+    ID."""
     digests = {
         container.get("name"): container.get("imageDigest")
         for container in task.get("containers") or ()
@@ -88,20 +93,21 @@ def pulled(version: Version, task: Json) -> Version:
     return replace(version, images=tuple(images), deployment=str(task.get("startedBy")))
 
 
-def _labels(container: Json) -> Json:
+def _get_labels(container: Json) -> Json:
     return container.get("dockerLabels") or {}
 
 
-def _image_of(container: Json) -> Image:
-    """Return a container's image, under the team's own name if we have pinned it."""
+def _parse_image(container: Json) -> Image:
+    """Return a container's image, under its original name if we have pinned it."""
     reference = str(container.get("image") or "")
-    name, _, digest = _labels(container).get(PIN_LABEL, "").partition("@")
+    name, _, digest = _get_labels(container).get(PIN_LABEL, "").partition("@")
     pinned = bool(digest) and reference == with_digest(name, digest)
     return Image(container["name"], name if pinned else reference, digest_of(reference), pinned)
 
 
 def _unpin(container: dict[str, Any]) -> None:
-    if (image := _image_of(container)).pinned:
+    """Restore a pinned container's original image reference and remove our label, in place."""
+    if (image := _parse_image(container)).pinned:
         container["image"] = image.name
         del container["dockerLabels"][PIN_LABEL]
         if not container["dockerLabels"]:
@@ -116,35 +122,42 @@ def without_pins(contents: Json) -> dict[str, Any]:
     return unpinned
 
 
-def _task_settings(definition: Json) -> dict[str, Any]:
+def _normalize_task_settings(definition: Json) -> dict[str, Any]:
     """Return the task-level settings of a revision in a comparable form."""
     return _without_empty(
-        {key: value for key, value in definition.items() if key not in _OF_ONE_REVISION}
+        {key: value for key, value in definition.items() if key not in _NOT_TASK_SETTINGS}
     )
 
 
-def _container_settings(container: Json) -> dict[str, Any]:
+def _normalize_container_settings(container: Json) -> dict[str, Any]:
     """Return a container's settings in a comparable form, without its image and our label."""
-    labels = {key: value for key, value in _labels(container).items() if key != PIN_LABEL}
-    lists = {key: sorted(container.get(key) or (), key=str) for key in _UNORDERED}
+    labels = {key: value for key, value in _get_labels(container).items() if key != PIN_LABEL}
+    lists = {key: sorted(container.get(key) or (), key=str) for key in _UNORDERED_LISTS}
     return _without_empty({**container, **lists, "image": "", "dockerLabels": labels})
 
 
 def _without_empty(settings: Json) -> dict[str, Any]:
-    """Drop the empty settings. ECS may say an empty list or object, or leave it out."""
+    """Drop empty settings, because ECS may either return or omit an empty list or object."""
     return {key: value for key, value in settings.items() if value not in ([], {}, None)}
 
 
 @dataclass(frozen=True, slots=True)
 class Pinner:
-    """``definitions``: revision (ARN) → those of its family."""
+    """Checks images in ECR, and registers pinned copies of revisions.
+
+    ``definitions`` returns the adapter for the task definition family of a revision (ARN).
+    """
 
     ecr: Any
     definitions: Callable[[str], EcsTaskDefinitions]
 
     def revision_for(self, version: Version) -> str:
-        """Return the ARN of an active revision whose tasks run this version. Terraform deregisters
-        the revision that it replaces, so even one without a tag may be a copy."""
+        """Return the ARN of an active revision that runs this version, registering a copy if
+        needed.
+
+        Each tag is pinned unless ECR confirms that it hasn't moved. A copy may be needed even
+        without pins, because Terraform deregisters the revision that it replaces.
+        """
         pins = {
             image.container: image
             for image in version.images
@@ -156,7 +169,7 @@ class Pinner:
             if image := pins.get(container["name"]):
                 label = {PIN_LABEL: f"{image.name}@{image.digest}"}
                 container["image"] = with_digest(image.name, image.digest)
-                container["dockerLabels"] = {**_labels(container), **label}
+                container["dockerLabels"] = {**_get_labels(container), **label}
 
         return self.definitions(version.revision).edited(version.revision, pin)
 
@@ -165,19 +178,23 @@ class Pinner:
         return self.definitions(revision).edited(revision, _unpin)
 
     def why_gone(self, versions: Versions) -> str:
-        """Say which of their images ECR no longer has; empty: none, as far as it can be asked."""
-        wanted = {
+        """Return a message about the first image that ECR no longer has, or an empty string. Images
+        that can't be looked up are assumed to exist."""
+        version_by_image = {
             with_digest(image.name, image.digest) if image.digest else image.name: version
             for version in versions.values()
             for image in version.images
         }
-        gone = (
-            name for name, version in wanted.items() if self._look_up_digest(version, name) == ""
+        missing = (
+            name
+            for name, version in version_by_image.items()
+            if self._look_up_digest(version, name) == ""
         )
-        return next((f"image {name} is no longer in the registry" for name in gone), "")
+        return next((f"image {name} is no longer in the registry" for name in missing), "")
 
     def has_moved(self, versions: Versions) -> bool:
-        """Whether one of their tags names another image now, as far as ECR can be asked."""
+        """Return whether ECR shows that any of the versions' tags now points to a different
+        image."""
         tags = {
             (image.name, image.digest): version
             for version in versions.values()
@@ -191,19 +208,22 @@ class Pinner:
         return any(digest_now and digest_now != digest for digest_now, digest in digests)
 
     def _look_up_digest(self, version: Version, reference: str) -> str | None:
-        """Return the digest that a reference names now. Empty: there is no such image. ``None``:
-        that is not known, because it is not in this region's ECR, or ECR does not say."""
+        """Return the digest that an image reference points to now.
+
+        Returns an empty string if the image is missing or archived, and ``None`` if the lookup
+        fails or the image isn't in ECR in the revision's region.
+        """
         try:
-            asked = as_pulled(with_tag(reference))
-            registry = private_registry(asked.registry)
+            parsed = as_pulled(with_tag(reference))
+            registry = private_registry(parsed.registry)
             if not registry or f":{registry.region}:" not in version.revision:
                 return None
-            which = {"imageDigest": asked.digest} if asked.digest else {"imageTag": asked.tag}
+            image_id = {"imageDigest": parsed.digest} if parsed.digest else {"imageTag": parsed.tag}
             details = self.ecr.describe_images(
-                registryId=registry.account, repositoryName=asked.name, imageIds=[which]
+                registryId=registry.account, repositoryName=parsed.name, imageIds=[image_id]
             )["imageDetails"]
         except ClientError as error:
-            return "" if aws_error_code(error) in _NOT_THERE else None
+            return "" if aws_error_code(error) in _NOT_FOUND_ERRORS else None
         except (BotoCoreError, InvalidRequest, Transient):
             return None
         usable = (

@@ -1,7 +1,7 @@
-"""Reads what a command of release 0.3.0 or earlier has asked for.
+"""Reads requests from the CLI of release 0.3.0 or earlier.
 
-Such a command writes to the evidence log, and reports success. It knows no table, so the guard must
-look in the log, or nothing would follow.
+That CLI doesn't know the DynamoDB table. It writes to the evidence log and reports success, so the
+guard has to look there. If the log is unavailable, no request is found.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ _RECENT_SECONDS = 1500.0
 
 
 def has_stopped(store: Store, record: DeploymentRecord) -> bool:
-    """Whether its ``stop`` has asked to roll this deployment back."""
-    began = min((target.at for target in record.targets.values()), default=record.began)
-    since = max(began - LAG_SECONDS, store.clock.now() - _RECENT_SECONDS)
+    """Return whether an older CLI's ``stop`` has recently asked to roll this deployment back."""
+    started_at = min((target.at for target in record.targets.values()), default=record.began)
+    since = max(started_at - LAG_SECONDS, store.clock.now() - _RECENT_SECONDS)
     lines: list[DeploymentRecord] = []
     store.audit(
         lambda: lines.extend(store.stream(DeploymentRecord, "deployments").newest_first(since))
@@ -29,7 +29,8 @@ def has_stopped(store: Store, record: DeploymentRecord) -> bool:
 
 
 def has_accepted_cluster(store: Store) -> bool:
-    """Whether its ``resume --accept-cluster`` came after the last identity that was stored."""
+    """Return whether the latest logged identity is the empty one that an older CLI's ``resume
+    --accept-cluster`` writes."""
     lines = store.stream(Identity, "identity").newest_first(store.clock.now() - _RECENT_SECONDS)
     newest: list[Identity] = []
     store.audit(lambda: newest.extend(islice(lines, 1)))

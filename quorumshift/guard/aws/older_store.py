@@ -44,7 +44,7 @@ class OlderStore:
         return self.stream(self._store.named(journal).kind, journal.value)
 
     def load(self, *, migrates: bool = False) -> GuardState:
-        """Return the state that the records in the log mean."""
+        """Rebuild the guard's state from the deployment records in the log."""
         return legacy_records.state_of(list(self.records(GuardState())))
 
     def save(self, old: GuardState, new: GuardState) -> bool:
@@ -55,7 +55,7 @@ class OlderStore:
         return True
 
     def records(self, state: GuardState) -> Iterator[DeploymentRecord]:
-        """Read all deployments, the one that began last first."""
+        """Read all deployment records, newest first."""
         return legacy_records.newest_first(self._records.pages())
 
     def archived(self, deployment: str) -> DeploymentRecord | None:
@@ -66,13 +66,17 @@ class OlderStore:
 
 
 def for_command(store: Store, predates_table: Callable[[], bool]) -> Store:
-    """Return what stands for this store, or for the log if the guard has no table. That is found
-    out at its first use. ``predates_table``: asks the guard for its release."""
+    """Wrap the store so that it uses the evidence log if, on first use, the guard has no table.
+
+    ``predates_table`` returns whether the installed release is older than the table.
+    """
     return cast("Store", _EitherStore(store, predates_table))
 
 
 @dataclass
 class _EitherStore:
+    """Delegates to the DynamoDB store or to ``OlderStore``, whichever the guard uses."""
+
     _store: Store
     _predates_table: Callable[[], bool]
 
@@ -84,7 +88,11 @@ class _EitherStore:
         return self._store if self._has_table() else OlderStore(self._store)
 
     def _has_table(self) -> bool:
-        """Whether the table is the truth. One that is down is taken to exist."""
+        """Return whether the guard has written its state to DynamoDB.
+
+        An unavailable table is assumed to exist. If access is denied, the installed release
+        decides.
+        """
         try:
             return bool(self._store.table.get(STATE).serial)
         except TableDenied:

@@ -44,6 +44,7 @@ class SetupBackup:
         return json.dumps({**state, "setups": self.setups})
 
     def _restore_version(self, value: dict[str, Any]) -> dict[str, Any]:
+        """Add the ``setup`` key to a JSON object if it's a serialized ``Version``."""
         if value.keys() >= {"revision", "deployment"}:
             return {**value, "setup": self.fingerprints.get(value["deployment"], "")}
         return value

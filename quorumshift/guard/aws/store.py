@@ -8,8 +8,11 @@
 others             a journal each: the cluster's identity, AWS's notices, what was reported
 =================  ===========================================================================
 
-What an operator may want to read later is also written to the evidence log, as far as that
-answers. The commands of releases up to 0.3.0 read it there. A guard of such a release has no table;
+A *journal* is an item that holds a bounded list of values, newest first. An item's *serial* counts
+its writes, and is 0 if it doesn't exist. ``put(over=serial)`` writes only if that is unchanged.
+
+Anything that an operator may want to read later is also written to the evidence log, if that's
+available. The commands of releases up to 0.3.0 read it there. A guard of such a release has no table;
 see ``older_store``.
 
 The log is only the audit trail: it shows a line late, and AWS pages it by time, so an old line
@@ -58,13 +61,13 @@ from quorumshift.ports.system import Clock, Table
 T = TypeVar("T")
 STATE = "state"
 _SETUPS = "setups"
-_TRIES = 10
-"""Of a conditional write that others keep overtaking."""
-_MOST_VALUES = 200
+_MAX_WRITE_ATTEMPTS = 10
+"""How often to try a conditional write that conflicts with other writers."""
+_MAX_JOURNAL_VALUES = 200
 _MIGRATION_SECONDS = 3600.0
 """CloudFormation updates the functions one by one, and an old one may run for 15 minutes."""
-_NO_LOG_SECONDS = 60.0
-"""For so long the audit trail is left out after it has not answered, which takes seconds."""
+_LOG_BACKOFF_SECONDS = 60.0
+"""How long to skip the evidence log after a failure, since each failed call takes seconds."""
 _JOURNALS: dict[Journal, tuple[type, int, bool]] = {
     Journal.IDENTITY: (Identity, 1, True),
     Journal.BACKUP: (Backup, 1, False),
@@ -74,11 +77,11 @@ _JOURNALS: dict[Journal, tuple[type, int, bool]] = {
     Journal.TURN: (float, 2, False),
     Journal.DUE: (DuePlan, 1, True),
     Journal.HEALTH: (Reported, 1, False),
-    Journal.OUTAGES: (SentAlert, _MOST_VALUES, False),
-    Journal.GAPS: (SentAlert, _MOST_VALUES, False),
-    Journal.TROUBLES: (OpenAlert, _MOST_VALUES, False),
+    Journal.OUTAGES: (SentAlert, _MAX_JOURNAL_VALUES, False),
+    Journal.GAPS: (SentAlert, _MAX_JOURNAL_VALUES, False),
+    Journal.TROUBLES: (OpenAlert, _MAX_JOURNAL_VALUES, False),
     Journal.SIGHTINGS: (ObserveOnlyState, 1, False),
-    Journal.UNLOCKS: (Unlock, _MOST_VALUES, True),
+    Journal.UNLOCKS: (Unlock, _MAX_JOURNAL_VALUES, True),
 }
 """The type of a journal's values, how many it keeps, and whether the evidence log gets them too."""
 
@@ -107,7 +110,7 @@ class Store:
         return Stream(kind, name, self._logs, self._group, self.clock)
 
     def journal(
-        self, kind: type[T], name: str, *, most: int = _MOST_VALUES, audited: bool = True
+        self, kind: type[T], name: str, *, most: int = _MAX_JOURNAL_VALUES, audited: bool = True
     ) -> StoredJournal[T]:
         """Return the journal of this name, which keeps the ``most`` newest values."""
         return StoredJournal(self, kind, name, most, self.stream(kind, name) if audited else None)
@@ -117,14 +120,15 @@ class Store:
         kind, most, audited = _JOURNALS[journal]
         return self.journal(kind, journal.value, most=most, audited=audited)
 
-    def audit(self, write: Callable[[], None]) -> None:
-        """Use the log, as far as that answers."""
+    def audit(self, operation: Callable[[], None]) -> None:
+        """Run a read or write on the evidence log. If it fails, warn and skip such calls for a
+        minute."""
         if self.clock.now() < self._audits_from:
             return
         try:
-            write()
+            operation()
         except Exception as error:  # noqa: BLE001 # no fault of the log holds a step up
-            self._audits_from = self.clock.now() + _NO_LOG_SECONDS
+            self._audits_from = self.clock.now() + _LOG_BACKOFF_SECONDS
             print(
                 one_line(f"quorumshift: failed to write to the evidence log: {error}"),
                 file=sys.stderr,
@@ -133,8 +137,11 @@ class Store:
     # The state
 
     def load(self, *, migrates: bool = False) -> GuardState:
-        """Read the state. ``migrates``: first take in what an earlier release has stored, which
-        needs the right to write. Raises ``Transient``."""
+        """Read the guard's state. Raises ``Transient``.
+
+        With ``migrates``, first import what an earlier release logged, which needs write
+        permission.
+        """
         item = self.table.get(STATE)
         state = replace(self._parse(item.text), serial=item.serial) if item.text else GuardState()
         if migrates and (state.migration or not state.serial):
@@ -150,11 +157,16 @@ class Store:
         return state
 
     def begin(self) -> None:
-        """Write an empty state unless there is one, so that nothing is taken in from the log."""
+        """Write an empty state if none exists, so that nothing is imported from the evidence
+        log."""
         self.save(GuardState(), GuardState())
 
     def save(self, old: GuardState, new: GuardState) -> bool:
-        """Write ``new`` if ``old`` is still stored; returns whether. Raises ``Transient``."""
+        """Write ``new`` if ``old`` is still stored, and return ``False`` on a conflict.
+
+        Also archives a replaced deployment record, backs up changed service settings, and logs a
+        changed record. Raises ``Transient``.
+        """
         old_record = old.record
         record = new.record
         if new == old and old.serial:
@@ -170,14 +182,16 @@ class Store:
         return True
 
     def records(self, state: GuardState) -> Iterator[DeploymentRecord]:
-        """Yield all deployments, the one that began last first."""
+        """Yield all deployment records, newest first, by following each one's link to its
+        predecessor."""
         record = state.record
         while record:
             yield record
             record = self.archived(record.after) if record.after else None
 
     def archived(self, deployment: str) -> DeploymentRecord | None:
-        """Return the record with this id, unless it is the newest."""
+        """Read an earlier deployment's record, or return ``None``. The newest record is in the
+        state."""
         text = self.table.get(f"record/{deployment}").text
         return from_json(DeploymentRecord, json.loads(text)) if text else None
 
@@ -187,7 +201,11 @@ class Store:
     # From the log to the table
 
     def _migrated(self, state: GuardState) -> GuardState:
-        """Return the state with what an earlier release has written to the log."""
+        """Return the state updated with what an earlier release has written to the evidence log.
+
+        The first call imports everything. Until the migration period ends, later calls pick up
+        writes from old Lambda functions that are still running.
+        """
         if state.migration is None:
             return self._import_log(state)
         migration = state.migration
@@ -201,8 +219,10 @@ class Store:
         return replace(state, migration=None) if now >= migration.until else state
 
     def _import_log(self, state: GuardState) -> GuardState:
-        """Copy an earlier release's log into the table, and return the state that it means. Each
-        step may run twice, and the state comes last."""
+        """Copy an earlier release's evidence log into the table, and return the resulting state.
+
+        Every step can safely be repeated, and the caller saves the state last.
+        """
         now = self.clock.now()
         records = list(legacy_records.newest_first(self._records.pages()))
         identity = self.stream(Identity, "identity").read()
@@ -213,7 +233,7 @@ class Store:
             self._archive(record)
         if records and not records[0].is_finished:
             done = tuple(islice(self.stream(str, "done").newest_first(records[0].began), 1))
-            self.named(Journal.DONE).change(lambda known: known or done)
+            self.named(Journal.DONE).change(lambda current: current or done)
         if identity and not self.identity.read():
             self.identity.change(lambda _: (identity,))
         migration = Migration(now + _MIGRATION_SECONDS, legacy_records.fingerprint_of(records[:1]))
@@ -224,7 +244,7 @@ class Store:
         logged = tuple(self.stream(Retirement, NOTICES).newest_first(since))
         if logged:
             self.notices.change(
-                lambda known: tuple(sorted({*known, *logged}, key=lambda notice: -notice.at))
+                lambda current: tuple(sorted({*current, *logged}, key=lambda notice: -notice.at))
             )
         return bool(logged)
 
@@ -254,28 +274,29 @@ class StoredJournal(Generic[T]):
     log: Stream[T] | None
 
     def write(self, value: T) -> None:
-        """Add a value."""
+        """Put a value first in the journal, removing any duplicate, and log it if that's a
+        change."""
         log = self.log
         if (
-            self.change(lambda known: (value, *(other for other in known if other != value)))
+            self.change(lambda current: (value, *(other for other in current if other != value)))
             and log
         ):
             self.store.audit(lambda: log.write(value))
 
-    def change(self, how: Callable[[tuple[T, ...]], tuple[T, ...]]) -> bool:
-        """Replace the values by what ``how`` makes of them. Returns whether that changed any."""
-        for _ in range(_TRIES):
+    def change(self, transform: Callable[[tuple[T, ...]], tuple[T, ...]]) -> bool:
+        """Apply ``transform`` to the values, retrying on conflicts. Return whether they changed."""
+        for _ in range(_MAX_WRITE_ATTEMPTS):
             item = self.store.table.get(self.name)
-            known = self._values(item.text)
-            if (values := how(known)[: self.most]) == known:
+            current = self._values(item.text)
+            if (values := transform(current)[: self.most]) == current:
                 return False
             # A value that stays is written as it was read: a newer release may have added keys.
-            as_read = json.loads(item.text or "[]")
-            written = [
-                as_read[known.index(value)] if value in known else to_json(value)
+            stored_json = json.loads(item.text or "[]")
+            new_json = [
+                stored_json[current.index(value)] if value in current else to_json(value)
                 for value in values
             ]
-            if self.store.table.put(self.name, json.dumps(written), over=item.serial):
+            if self.store.table.put(self.name, json.dumps(new_json), over=item.serial):
                 return True
         raise Transient(
             f"too many concurrent writes to item {self.name} in the guard's DynamoDB table; try "
@@ -283,14 +304,15 @@ class StoredJournal(Generic[T]):
         )
 
     def wait_until_readable(self) -> None:
-        """Nothing: a read shows every write before it."""
+        """Return at once, because the table's reads are strongly consistent."""
 
     def read(self) -> T | None:
         """Return the newest value."""
         return next(self.newest_first(), None)
 
     def newest_first(self, since: float = 0.0) -> Iterator[T]:
-        """See ``ports.Journal``."""
+        """Read all values, newest first. ``since`` is ignored, because one read returns them
+        all."""
         return iter(self._values(self.store.table.get(self.name).text))
 
     def _values(self, text: str) -> tuple[T, ...]:
@@ -305,49 +327,53 @@ class StoredEvidence:
     log: EvidenceLog
 
     def write(self, deployment: str, check: HookResult) -> None:
-        """Add one result."""
-        if self._journal_of(deployment).change(
-            lambda known: known if check in known else (check, *known)
+        """Store and log the result of a check or approval, unless it's already stored."""
+        if self._get_journal(deployment).change(
+            lambda current: current if check in current else (check, *current)
         ):
             self.store.audit(lambda: self.log.write(deployment, check))
 
     def stored(self, deployment: str) -> tuple[HookResult, ...]:
         """Return the results in the table, oldest first."""
-        return answers_that_count(reversed([*self._journal_of(deployment).newest_first()]))
+        return answers_that_count(reversed([*self._get_journal(deployment).newest_first()]))
 
     def read(self, deployment: str) -> tuple[HookResult, ...]:
-        """Also those that only the log has, as far as it answers: an earlier release's command
-        writes its approval there."""
+        """Return the results in the table and, if it's available, the evidence log. An earlier
+        release's CLI writes approvals only to the log."""
         results = list(self.stored(deployment))
         self.store.audit(lambda: results.extend(self.log.read(deployment)))
         return answers_that_count(results)
 
-    def _journal_of(self, deployment: str) -> StoredJournal[HookResult]:
+    def _get_journal(self, deployment: str) -> StoredJournal[HookResult]:
         return self.store.journal(HookResult, f"evidence/{deployment}", audited=False)
 
 
 @dataclass(frozen=True, slots=True)
 class SentCauses:
-    """Implements ``ports.SentMessages``. While the table is down, ``log`` remembers. If that is
-    down too, no message is held back."""
+    """Implements ``ports.SentMessages``, which deduplicates notifications by their *cause*.
+
+    Falls back to ``log`` while DynamoDB is down. If both are down, every notification is sent.
+    """
 
     causes: StoredJournal[str]
     log: SentMessageLog
 
     def was_sent(self, cause: str) -> bool:
-        """See ``ports.SentMessages``."""
+        """Return whether a notification with this cause is known to have been sent."""
         with contextlib.suppress(Transient):
             return cause in self.causes.newest_first()
-        return self._ask_log(lambda: self.log.was_sent(cause), otherwise=False)
+        return self._query_log(lambda: self.log.was_sent(cause), otherwise=False)
 
     def claim(self, cause: str) -> bool:
-        """See ``ports.SentMessages``."""
+        """Record the cause as sent, and return ``False`` if it already was."""
         with contextlib.suppress(Transient):
-            return self.causes.change(lambda known: known if cause in known else (cause, *known))
-        return self._ask_log(lambda: self.log.claim(cause), otherwise=True)
+            return self.causes.change(
+                lambda current: current if cause in current else (cause, *current)
+            )
+        return self._query_log(lambda: self.log.claim(cause), otherwise=True)
 
-    def _ask_log(self, ask: Callable[[], bool], *, otherwise: bool) -> bool:
-        """Return the log's answer, or ``otherwise`` if it gives none."""
+    def _query_log(self, query: Callable[[], bool], *, otherwise: bool) -> bool:
+        """Return the result of ``query``, or ``otherwise`` if the evidence log is unavailable."""
         answers = [otherwise]
-        self.causes.store.audit(lambda: answers.append(ask()))
+        self.causes.store.audit(lambda: answers.append(query()))
         return answers[-1]
