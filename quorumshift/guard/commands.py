@@ -1,4 +1,4 @@
-"""Answers what the commands ask about the services, and stops a rolling deployment."""
+"""Reads the guarded services for CLI commands, and stops rolling deployments."""
 
 from __future__ import annotations
 
@@ -48,14 +48,18 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
     from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
 
-_LOOKS_BACK = 100
-"""How many executions are searched for that of a deployment."""
+_MAX_EXECUTIONS_SEARCHED = 100
 
 
-def state_in_executions(executions: StepFunctionsExecutions, why: str) -> GuardState:
-    """Return what the newest execution with a record knows. ``why`` the table is of no use."""
+def state_in_executions(executions: StepFunctionsExecutions, reason: str) -> GuardState:
+    """Rebuild the guard's state from the newest recent execution that carries a deployment record.
+
+    Prints a warning with ``reason``, which says why DynamoDB can't be used.
+    """
     print(
-        one_line(f"quorumshift: reading state from ECS and Step Functions instead, because {why}"),
+        one_line(
+            f"quorumshift: reading state from ECS and Step Functions instead, because {reason}"
+        ),
         file=sys.stderr,
     )
     caches = (
@@ -79,19 +83,22 @@ class FleetReader:
         self._fleet = deployments.fleet
 
     def hold(self) -> Hold | None:
-        """Return the hold that leaves the services unfinished, if there is one."""
+        """Describe the held deployment and how to end it, or return ``None`` unless a hold has left
+        the services partly deployed."""
         if not (record := self._deployments.newest()) or record.status is not RecordStatus.HELD:
             return None
         record = self._deployments.known(services := self._fleet.survey()).record or record
         if not record.holds_mixed(services):
             return None
         cause = record.message.rstrip(". ")
-        before = record.before[services[0].name]
+        previous_revision = record.before[services[0].name]
         has_twins = self._deployments.situation(services).has_twins
-        twins = why_twins(self.services()) if has_twins else ""
-        ways = record.explain_hold_options(twins=bool(twins))
-        final = record.metadata.irreversible
-        return Hold(record.id, cause, ways, before, final, record.frozen, twins)
+        twins_reason = why_twins(self.services()) if has_twins else ""
+        options = record.explain_hold_options(twins=bool(twins_reason))
+        irreversible = record.metadata.irreversible
+        return Hold(
+            record.id, cause, options, previous_revision, irreversible, record.frozen, twins_reason
+        )
 
     def accept_cluster(self) -> None:
         """Forget the stored identity, so that the cluster that answers becomes the guarded one."""
@@ -99,7 +106,7 @@ class FleetReader:
 
     def execution_of(self, hold: Hold) -> Execution | None:
         """Find the execution of a held deployment."""
-        executions = self._executions.newest(_LOOKS_BACK)
+        executions = self._executions.newest(_MAX_EXECUTIONS_SEARCHED)
         return next(
             (execution for execution in executions if id_for(execution.id) == hold.deployment), None
         )
@@ -107,21 +114,25 @@ class FleetReader:
     def previous(self) -> str:
         """Return the revision to which ``rollback`` goes."""
         services = self._fleet.survey()
-        stored = previous(self._deployments.known(services), services)
-        return stored or self._definitions.resolve(PREVIOUS)
+        stored_revision = previous(self._deployments.known(services), services)
+        return stored_revision or self._definitions.resolve(PREVIOUS)
 
     def repairs(self, request: Request) -> bool:
-        """Whether the request goes back, or follows a version that has failed late."""
+        """Return whether the request is a rollback, or replaces a version that failed after
+        deploying."""
         return goes_back(request) or self._deployments.state().has_failed_late
 
     def is_deploying(self) -> bool:
         return bool(find_unfinished_deployments(self._fleet.services()))
 
     def given_up_since(self, at: float) -> str:
+        """Return the event after ``at`` in which ECS gave up on a deployment, or an empty
+        string."""
         return self._fleet.given_up_since(at)
 
     def services(self) -> tuple[ServiceTasks, ...]:
-        """Return each service's tasks, with what an open deployment knows of them."""
+        """Return each service's tasks, annotated from the deployment's record if one is in
+        progress."""
         fleet = self._fleet
         services = self._fleet.services()
         listings = fleet.listings([service.name for service in services])
@@ -139,7 +150,7 @@ class FleetReader:
         return serving_revision(services, healthy), running_text(services, healthy)
 
     def risks(self) -> list[str]:
-        """Say what is unsafe in the services' settings."""
+        """List warnings about unsafe settings in the ECS services."""
         settings = self._deployments.settings
         services = self._fleet.services()
         return complaints(
@@ -156,60 +167,72 @@ class FleetReader:
         return without_guard(self._deployments.settings, services)
 
     def refusals(self, request: Request, revision: str, image: str) -> list[str]:
-        """Return the reasons for which this request would be refused."""
+        """List why deploying ``revision`` to the first service would be rejected: unsuitable
+        services, a rollback after the data was converted, or a missing image."""
         services = self._fleet.survey()
         deployments = self._deployments
         revisions = primary_revisions(services)
         revisions[services[0].name] = revision
         reasons = deployments.why_unfit(services, revisions, image)
-        stored = deployments.known(services)
+        state = deployments.known(services)
         if (
-            (last := stored.record)
-            and last.converted
-            and last.holds(services)
+            (record := state.record)
+            and record.converted
+            and record.holds(services)
             and goes_back(request)
         ):
-            why = why_no_way_back(last, deployments.situation(services))
-            reasons.append(f"{why}. Next: {last.explain_hold_options()}")
-        if gone := deployments.pinner.why_gone(
-            versions_beside(stored, services, request, revision)
+            reason = why_no_way_back(record, deployments.situation(services))
+            reasons.append(f"{reason}. Next: {record.explain_hold_options()}")
+        if missing_image := deployments.pinner.why_gone(
+            versions_beside(state, services, request, revision)
         ):
-            reasons.append(f"{gone}. Push it again, or deploy another version")
+            reasons.append(f"{missing_image}. Push it again, or deploy another version")
         return reasons
 
     def others(self, request: Request, revision: str, *, same: bool) -> str:
-        """Say what the request gives to the services after the first."""
+        """Describe what the request will do to the services after the first, if there are any.
+
+        If ``revision`` belongs to a stored good version, they return to that version too.
+        Otherwise, they're redeployed unchanged (``same``) or get only the new image.
+        """
         services = self._fleet.survey()
         if not (names := [service.name for service in services[1:]]):
             return ""
-        if beside := versions_beside(
+        if stored_versions := versions_beside(
             self._deployments.known(services), services, request, revision
         ):
-            going = changing(services, beside if goes_back(request) else {})
+            changed = changing(services, stored_versions if goes_back(request) else {})
             clauses = [
-                f"{name} returns to {beside[name].revision.rpartition('/')[2]}"
+                f"{name} returns to {stored_versions[name].revision.rpartition('/')[2]}"
                 for name in names
-                if name in going
+                if name in changed
             ]
-            kept = [service.name for service in services if service.name not in going]
+            unchanged = [service.name for service in services if service.name not in changed]
             parts = [and_list(clauses)] if clauses else []
-            return "; ".join([*parts, f"{and_list(kept)} will not be restarted"] if kept else parts)
-        what = (
+            return "; ".join(
+                [*parts, f"{and_list(unchanged)} will not be restarted"] if unchanged else parts
+            )
+        effect = (
             "be redeployed with their current revisions"
             if same
             else "get this image only, with no other changes"
         )
-        return f"{and_list(names)} will {what}"
+        return f"{and_list(names)} will {effect}"
 
 
 @dataclass(frozen=True, slots=True)
 class RollingStopper(DeploymentStopper):
-    """Also stops a held deployment, and never the execution that guards somebody else's."""
+    """Stops running and held deployments. It never aborts an execution that guards another tool's
+    deployment."""
 
     deployments: RollingDeployments
 
     def stop(self, execution: Execution) -> StopResult:
-        """Roll the execution's deployment back, or say why that is not done."""
+        """Roll the execution's deployment back, or explain why it can't be stopped.
+
+        The base class handles executions without a running or held deployment. The stop is
+        evaluated first, so that a request that would be refused isn't recorded.
+        """
         if execution.request.get(FOLLOW):
             execution = self._wait_for_record(execution)
         record = self.deployments.newest()
@@ -230,20 +253,22 @@ class RollingStopper(DeploymentStopper):
             return build_too_late_result(record.id)
         stop = Stopped(record.id)
         state = self.deployments.known(services)
-        if not (why := self.deployments.outcome(state, stop, services).refusal):
+        if not (refusal := self.deployments.outcome(state, stop, services).refusal):
             self._record_stop_request(record.id)
             deployments = self.deployments.asked_by(self.request.by)
             with deployments.executor.log.batch():
                 deployments.executor.execute(
                     Overrule("stop", node=record.id, why=self.request.reason)
                 )
-                why = deployments.apply(stop, Cache(record, Identity())).refusal
-        if why:
+                refusal = deployments.apply(stop, Cache(record, Identity())).refusal
+        if refusal:
             advice = "Deploy a fixed version, or let this deployment continue"
-            text = f"deployment {record.id} was not stopped because {why}. {advice}"
+            text = f"deployment {record.id} was not stopped because {refusal}. {advice}"
             return StopResult(StopEffect.NOTHING, text, record.id)
-        who = "the current execution" if execution.running and not is_held else "a new execution"
-        text = f"deployment {record.id} is rolling back one node at a time, tracked by {who}"
+        tracker = (
+            "the current execution" if execution.running and not is_held else "a new execution"
+        )
+        text = f"deployment {record.id} is rolling back one node at a time, tracked by {tracker}"
         return StopResult(StopEffect.STOPPED_DEPLOYMENT, text, record.id)
 
     def _wait_for_record(self, execution: Execution) -> Execution:
@@ -267,13 +292,15 @@ class RollingStopper(DeploymentStopper):
     def _has_no_old_voter(self, record: DeploymentRecord) -> bool:
         """Whether the last voter of the old version is known to have left. Until ECS shows the
         deployment, every task looks current."""
-        shown = {service.name: service.primary.id for service in self.deployments.fleet.services()}
-        if record.targets.keys() != shown.keys() or any(
-            shown[name] != target.id for name, target in record.targets.items()
+        primary_ids = {
+            service.name: service.primary.id for service in self.deployments.fleet.services()
+        }
+        if record.targets.keys() != primary_ids.keys() or any(
+            primary_ids[name] != target.id for name, target in record.targets.items()
         ):
             return False
         with contextlib.suppress(ObservationFailed):  # then what ECS shows must do
             cluster = self.observe(record.id)
-            old = any(node.colour is Colour.BLUE for node in cluster.voters)
-            return bool(cluster.voters) and not cluster.membership_unknown and not old
+            has_old_voter = any(node.colour is Colour.BLUE for node in cluster.voters)
+            return bool(cluster.voters) and not cluster.membership_unknown and not has_old_voter
         return False

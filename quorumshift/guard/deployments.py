@@ -1,7 +1,11 @@
-"""Reads the deployments for the handlers and the commands, and applies events to them.
+"""Reads rolling deployments for the Lambda handlers and the CLI, and applies events to them.
 
-An event has a cycle of its own, which needs no node: read the state and the services, ask
-``change``, save, and execute the rollback or the withdrawal that follows.
+Applying an event contacts no node. It reads the state and the services, computes the next state
+with ``advance``, saves it, and performs any resulting rollback or withdrawal. To *withdraw* a
+deployment is to have ECS cancel it and keep the old tasks.
+
+A *record* is the stored data of one deployment. A rollback's ID is its deployment's ID plus
+``BACK``. A ``Cache`` is an execution's copy of its record, for use while DynamoDB is down.
 """
 
 from __future__ import annotations
@@ -55,8 +59,8 @@ if TYPE_CHECKING:
     from quorumshift.guard.aws.store import Store
     from quorumshift.guard.model.unlocking import Unlock
 
-_TRIES = 10
-"""Of an event whose write others keep overtaking."""
+_MAX_SAVE_ATTEMPTS = 10
+"""How often to try an event whose write conflicts with other writers."""
 
 
 @dataclass
@@ -70,15 +74,15 @@ class RollingDeployments:
     clock: Clock
     executor: Executor
     last_resort: Callable[[str], GuardState] | None = None
-    """Is told why the table does not answer, and returns what else is known. A command has one."""
+    """Takes DynamoDB's error, and reads the state from elsewhere. Only CLI commands set this."""
 
     def asked_by(self, by: str, execution: str = "") -> RollingDeployments:
-        """Return them with an action log of their own, which names who has asked."""
+        """Return a copy whose action log attributes the actions to this requester and execution."""
         log = replace(self.executor.log, by=by, execution=execution)
         return replace(self, executor=replace(self.executor, log=log))
 
     def definitions(self, revision: str) -> EcsTaskDefinitions:
-        """Return the revisions of the family of this one (ARN)."""
+        """Return the adapter for the task definition family of this revision (ARN)."""
         return self.pinner.definitions(revision)
 
     # Read
@@ -93,20 +97,22 @@ class RollingDeployments:
             return self.last_resort(str(error))
 
     def known(self, services: Services) -> GuardState:
-        """Read the state, with the images of every version. ``services``: with their tasks."""
+        """Read the state, and fill in its versions' images. ``services`` must include their
+        tasks."""
         return self.resolved(self.state()).with_good_versions(services)
 
     def resolved(self, state: GuardState) -> GuardState:
-        """Return the state with what the revisions say of the versions of an earlier release."""
+        """Return the state with the images and settings that earlier releases didn't store, which
+        are read from each version's task definition."""
 
         def read(version: Version) -> Version:
             if version.settings:
                 return version
-            planned = self.fleet.planned(version.revision)
-            if version.images and planned.images:  # only the first digest was stored
-                first = replace(planned.images[0], digest=version.images[0].digest)
-                planned = replace(planned, images=(first, *planned.images[1:]))
-            return replace(planned, deployment=version.deployment, setup=version.setup)
+            full_version = self.fleet.planned(version.revision)
+            if version.images and full_version.images:  # only the first digest was stored
+                first = replace(full_version.images[0], digest=version.images[0].digest)
+                full_version = replace(full_version, images=(first, *full_version.images[1:]))
+            return replace(full_version, deployment=version.deployment, setup=version.setup)
 
         def read_all(versions: Versions) -> Versions:
             return {name: read(version) for name, version in versions.items()}
@@ -118,19 +124,21 @@ class RollingDeployments:
         return replace(state, record=record, good=read_all(state.good), earlier=earlier)
 
     def unlock_now(self) -> Unlock | None:
-        """Return the nodes that the operator has released."""
+        """Return the ``quorumshift unlock`` in effect, from the state or the service tags, if
+        any."""
         now = self.clock.now()
         return self.state().with_unlock_tags(self.fleet.services(), now).unlocked(now)
 
     def newest(self) -> DeploymentRecord | None:
-        """Return the record that began last."""
         return self.state().record
 
     def find(self, deployment: str) -> DeploymentRecord | None:
-        """Return the record with this id, or of this rollback."""
-        wanted = deployment.removesuffix(BACK)
+        """Return the record for a deployment's or rollback's ID, or ``None``."""
+        record_id = deployment.removesuffix(BACK)
         newest = self.newest()
-        return newest if newest is None or newest.id == wanted else self.store.archived(wanted)
+        return (
+            newest if newest is None or newest.id == record_id else self.store.archived(record_id)
+        )
 
     def describe(self, deployment: str) -> Deployment:
         """Return a deployment or rollback by its id. One that has no record yet is running."""
@@ -139,29 +147,35 @@ class RollingDeployments:
             return Deployment(deployment, DeploymentStatus.RUNNING)
         if not deployment.endswith(BACK):
             return record.deployment()
-        ends = {
+        rollback_statuses = {
             RecordStatus.ROLLING_BACK: DeploymentStatus.RUNNING,
             RecordStatus.ROLLED_BACK: DeploymentStatus.SUCCEEDED,
         }
         return Deployment(
-            deployment, ends.get(record.status, DeploymentStatus.FAILED), undoes=record.id
+            deployment,
+            rollback_statuses.get(record.status, DeploymentStatus.FAILED),
+            undoes=record.id,
         )
 
     brief = describe
 
     def active(self) -> str | None:
-        """Return the deployment that is open or held, or that ECS makes while nobody follows it."""
+        """Return the ID of the unfinished deployment or rollback, or ``None``.
+
+        That includes a hold that left the services partly deployed, and an ECS deployment that no
+        execution tracks yet. Tasks are listed only if a service has left its good ECS deployment.
+        """
         services = self.fleet.services()
         state = self.state()
         record = state.record
         if record and record.is_open:
             return record.id + (BACK if record.status is RecordStatus.ROLLING_BACK else "")
-        good = tuple(
+        good_deployment_ids = tuple(
             state.good[service.name].deployment
             for service in services
             if service.name in state.good
         )
-        if good != primaries(services):
+        if good_deployment_ids != primaries(services):
             services = self.fleet.survey()
         state = self.resolved(state).with_good_versions(services)
         if state.record and state.record.holds(services):
@@ -182,9 +196,12 @@ class RollingDeployments:
         """Yield the successful deployments, whoever started them, newest first."""
         for record in self.store.records(self.state()):
             if record.status is RecordStatus.SUCCEEDED:
-                mark = record.metadata
+                metadata = record.metadata
                 yield Deployed(
-                    mark.revision, mark.previous_revision, mark.irreversible, mark.previous_digest
+                    metadata.revision,
+                    metadata.previous_revision,
+                    metadata.irreversible,
+                    metadata.previous_digest,
                 )
 
     def execution_of(self, record: DeploymentRecord) -> LastExecution:
@@ -200,11 +217,17 @@ class RollingDeployments:
         image: str = "",
         last: DeploymentRecord | None = None,
     ) -> list[str]:
-        """Return why the services cannot be deployed one node at a time. ``revisions``: service →
-        ARN of what it would run, as far as that is known. ``image``: the first service would get a
-        copy with this one. ``last``: the newest record, if the caller has it."""
+        """List the reasons why the services can't be deployed one node at a time.
+
+        ``revisions``: the ARN that each service would run, or empty to check only the services.
+        ``image``: replaces the image in the first service's revision.
+        ``last``: the newest record, if the caller has already read it.
+
+        A declared server's ``READY`` finding is ignored for containers that were in a good version,
+        so that it can't block a rollback.
+        """
         last = last or (self.newest() if revisions else None)
-        before = last.before if last and not last.is_finished else {}
+        previous_revisions = last.before if last and not last.is_finished else {}
         reasons: list[str] = []
         for service in services:
             definition = serving = None
@@ -212,7 +235,9 @@ class RollingDeployments:
                 definition = self.fleet.definition(revision := revisions[service.name])
                 if image and service is services[0]:
                     definition = self.definitions(revision).contents(revision, image)
-                serving = self.fleet.definition(before.get(service.name, service.serving))
+                serving = self.fleet.definition(
+                    previous_revisions.get(service.name, service.serving)
+                )
             reasons += (
                 f"service {service.name} cannot be deployed one node at a time ({finding.name}: "
                 f"{finding.seen}): {finding.fix}"
@@ -237,18 +262,22 @@ class RollingDeployments:
         return limits_of(self.settings).situation(services, self.clock.now(), image_gone)
 
     def stop(self, deployment: str) -> None:
-        """Roll it back, at the operator's request. One that has ended is not an error."""
+        """Roll the deployment back for the operator. It's not an error if it has already ended."""
         self.apply(Stopped(deployment.removesuffix(BACK)))
 
-    def apply(self, event: Event, kept: Cache | None = None) -> Applied:
-        """Store what follows from an event, and do it. With a record ``kept``, that also works
-        while the table does not answer. Otherwise it raises ``Transient``."""
-        for _ in range(_TRIES):
-            stored = self._load_state(kept)
-            state = self.resolved(kept.over(stored) if kept else stored or GuardState())
+    def apply(self, event: Event, cache: Cache | None = None) -> Applied:
+        """Apply an event to the stored state, retrying on conflicts, and perform any resulting
+        rollback or withdrawal.
+
+        If DynamoDB is unavailable, this continues from ``cache``, or raises ``Transient`` without
+        one.
+        """
+        for _ in range(_MAX_SAVE_ATTEMPTS):
+            stored = self._load_state(cache)
+            state = self.resolved(cache.over(stored) if cache else stored or GuardState())
             services = self.fleet.survey()
             outcome = self.outcome(state, event, services)
-            if applied := self.executor.save(Save(outcome.state, over=stored), must=kept is None):
+            if applied := self.executor.save(Save(outcome.state, over=stored), must=cache is None):
                 break
         else:
             raise Transient("too many concurrent updates to the guard's state; try again")
@@ -274,26 +303,36 @@ class RollingDeployments:
         )
 
     def outcome(self, state: GuardState, event: Event, services: Services) -> Outcome:
-        """Return what would follow from an event. The registry is asked only for a rollback, and
-        for a version that looks like the last bad one."""
+        """Compute an event's outcome without saving it.
+
+        ECR is consulted in only two cases: a request that seems to repeat the last bad version
+        counts as new if a tag has moved, and a rollback needs its images to still exist.
+        """
         outcome = advance(state, event, self.situation(services))
         record = outcome.state.record
         rejected = state.rejected
-        repeated = isinstance(event, Requested) and record and (record.repeats or record.failed_in)
-        if repeated and rejected and self.pinner.has_moved(rejected.versions):
+        repeats_bad_version = (
+            isinstance(event, Requested) and record and (record.repeats or record.failed_in)
+        )
+        if repeats_bad_version and rejected and self.pinner.has_moved(rejected.versions):
             return advance(replace(state, rejected=None), event, self.situation(services))
-        if outcome.rolls_back and record and (gone := self.pinner.why_gone(record.versions)):
-            return advance(state, event, self.situation(services, gone))
+        if (
+            outcome.rolls_back
+            and record
+            and (missing_image := self.pinner.why_gone(record.versions))
+        ):
+            return advance(state, event, self.situation(services, missing_image))
         return outcome
 
-    def _load_state(self, kept: Cache | None) -> GuardState | None:
-        """Read the state; ``None``: the table does not answer, and the cache must do."""
-        if kept and self.clock.now() < kept.read_at:
+    def _load_state(self, cache: Cache | None) -> GuardState | None:
+        """Read the state, or return ``None`` if DynamoDB is unavailable and ``cache`` can stand in.
+        After a failure, the cache says when to try the table again."""
+        if cache and self.clock.now() < cache.read_at:
             return None
         try:
             return self.store.load(migrates=True)
         except Transient as error:
-            if kept is None:
+            if cache is None:
                 raise
             print(
                 one_line(f"quorumshift: continuing without the DynamoDB table: {error}"),
@@ -317,8 +356,11 @@ class RollingDeployments:
         raise refusals[0]
 
     def _roll_back(self, applied: Applied, record: DeploymentRecord, services: Services) -> Applied:
-        """Send every service back that heads for another version. Idempotent. If ECS refuses that
-        for one, the others still go back."""
+        """Return each changed service to its good version, and record the new ECS deployments.
+
+        This is idempotent. If ECS refuses one service, the others roll back before the error is
+        raised.
+        """
         targets = {}
         omitted: dict[str, tuple[str, ...]] = {}
         refusals = []
@@ -330,16 +372,18 @@ class RollingDeployments:
             )
             if action is None:
                 continue
-            differs = record.good(service.name).differs(replace(service.version, setup=""))
+            revision_differs = record.good(service.name).differs(replace(service.version, setup=""))
             try:
-                target, omitted[service.name] = self.restore(action, restores_revision=differs)
+                target, omitted[service.name] = self.restore(
+                    action, restores_revision=revision_differs
+                )
             except DeploymentRefused as refusal:
                 refusals.append(refusal)
                 continue
             if isinstance(target, EcsDeploymentRef):
                 targets[service.name] = target
         if targets:
-            read_at = float("inf") if applied.unsaved else 0.0  # it has just not answered
+            read_at = float("inf") if applied.unsaved else 0.0  # skip a table that just failed
             cache = Cache(record, Identity(), read_at, applied.unsaved)
             applied = self.apply(Updated(record.id, targets, back=True, omitted=omitted), cache)
         if refusals:

@@ -1,5 +1,8 @@
-"""The states of an execution that stop its deployment. Each asks ``decisions.endings``, and applies
-the event. ``data`` is always the execution's data."""
+"""Implements the Step Functions states that stop a deployment or clean up after a failure.
+
+Each gets an event from ``decisions.endings`` and applies it. ``data`` is the execution's data, and
+its *cache* is the execution's copy of the deployment record.
+"""
 
 from __future__ import annotations
 
@@ -26,26 +29,32 @@ _STOPPED = {"wasRunning": False, "progress": "stopped"}
 
 
 def stop_deployment(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
-    """Roll back what we may roll back. Raises ``DeploymentHeld`` if nothing goes back."""
-    own = data.deployment.id
-    last = data.optional(PollState, "observation")
-    if last and last.deployment.replaced_by:
+    """Start rolling back the execution's deployment, and return the state's JSON output.
+
+    Does nothing if a later deployment has taken over. Raises ``DeploymentHeld`` if the deployment
+    is held instead of rolled back.
+    """
+    deployment_id = data.deployment.id
+    poll = data.optional(PollState, "observation")
+    if poll and poll.deployment.replaced_by:
         return dict(_STOPPED)
     cache = last_cache(data.data)
-    applied = deployments.apply(endings.event_after_polls(data, last), cache)
+    applied = deployments.apply(endings.event_after_polls(data, poll), cache)
     if (record := applied.state.record) is None:
-        raise DeploymentHeld(f"cannot read the record for deployment {own}")
-    if record.id != own or record.status is RecordStatus.SUPERSEDED:
+        raise DeploymentHeld(f"cannot read the record for deployment {deployment_id}")
+    if record.id != deployment_id or record.status is RecordStatus.SUPERSEDED:
         return dict(_STOPPED)
     if record.status is RecordStatus.HELD:
-        gone = (
+        withdrawn_note = (
             f". The deployment was withdrawn from {and_list(applied.withdrawn)}"
             if applied.withdrawn
             else ""
         )
-        raise DeploymentHeld(f"Deployment {own} cannot continue: {record.message}{gone}")
+        raise DeploymentHeld(
+            f"Deployment {deployment_id} cannot continue: {record.message}{withdrawn_note}"
+        )
     cache = cache and replace(applied.kept_in(cache), tasks={}, counts={})
-    had_ended = (last and last.deployment.undone_by) or record.status is RecordStatus.SUCCEEDED
+    had_ended = (poll and poll.deployment.undone_by) or record.status is RecordStatus.SUCCEEDED
     return {
         "wasRunning": not had_ended,
         "progress": record.deployment().progress.value,
@@ -65,49 +74,56 @@ def hold_if_stuck(deployments: RollingDeployments, poll: PollState) -> None:
 def leave_safe(
     deployments: RollingDeployments, data: DeployState
 ) -> tuple[Left, DeploymentRecord | None]:
-    """Roll back or hold what a failed execution has left open. Also returns its record."""
-    own = id_for(data.execution.id)
+    """Roll back or hold a failed execution's deployment, first recording it if necessary.
+
+    Returns the condition in which the services are left, and the record if there is one.
+    """
+    deployment_id = id_for(data.execution.id)
     if endings.has_been_held(data):
         with contextlib.suppress(Transient):
-            if (record := deployments.find(own)) and record.status is RecordStatus.HELD:
+            if (record := deployments.find(deployment_id)) and record.status is RecordStatus.HELD:
                 return Left.HELD, record
         return Left.HELD, None
     cache = last_cache(data.data)
-    if not cache and ((newest := deployments.newest()) is None or newest.id != own):
-        if left := endings.left_without_record(data, newest):
-            return left, None
+    if not cache and ((newest := deployments.newest()) is None or newest.id != deployment_id):
+        if end_state := endings.left_without_record(data, newest):
+            return end_state, None
         record_request(deployments, data)
     record = deployments.apply(endings.event_after_failure(data), cache).state.record
-    return endings.left_by(record, own), record
+    return endings.left_by(record, deployment_id), record
 
 
 def end_failed_execution(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
-    """Leave the services safe, and send the execution's last message. Never raises."""
-    left = Left.LOCKED
+    """Roll back or hold a failed execution's deployment, and send the final notification. Never
+    raises."""
+    end_state = Left.LOCKED
     record = None
     try:
-        left, record = leave_safe(deployments, data)
-        if left is Left.UNTOUCHED:
-            text = _stop_build(deployments, data) + left_text(left, record)
+        end_state, record = leave_safe(deployments, data)
+        if end_state is Left.UNTOUCHED:
+            text = _stop_build(deployments, data) + left_text(end_state, record)
         else:
-            text = f"{left_text(left, record)}. {nodes_text(data, deployments.fleet.survey())}"
+            text = f"{left_text(end_state, record)}. {nodes_text(data, deployments.fleet.survey())}"
     except Exception as error:  # noqa: BLE001 # the execution must still reach its end
-        left = left if left is Left.HELD else Left.LOCKED
+        end_state = end_state if end_state is Left.HELD else Left.LOCKED
         text = f"The voters remain locked. Cleanup failed: {error}"
     text = " ".join(text.split())
     messages = GuardMessages(sender_of(deployments.settings))
-    is_touched = left is not Left.UNTOUCHED
-    if left is Left.HELD:
-        ways = endings.ways_out_of_hold(data, record, managed=deployments.settings.manages_members)
-        outcome = messages.held(data, text, ways)
+    is_touched = end_state is not Left.UNTOUCHED
+    if end_state is Left.HELD:
+        hold_options = endings.ways_out_of_hold(
+            data, record, managed=deployments.settings.manages_members
+        )
+        outcome = messages.held(data, text, hold_options)
     else:
         outcome = messages.failed(data, text, is_touched)
     outcome = send_final_notification(outcome, deployments.executor, deployments.clock)
-    return {**to_json(outcome), "touched": is_touched, "held": left is Left.HELD}
+    return {**to_json(outcome), "touched": is_touched, "held": end_state is Left.HELD}
 
 
 def _stop_build(deployments: RollingDeployments, data: DeployState) -> str:
-    """Stop the execution's build if it still runs, and say so."""
+    """Stop the execution's build if it's running. Return a sentence about that, or an empty
+    string."""
     if not data.build.id:
         return ""
     build = deployments.executor.execute(

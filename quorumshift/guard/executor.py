@@ -1,4 +1,4 @@
-"""Does all writes of the guard: it saves the state, and executes and logs the actions."""
+"""Performs all of the guard's writes: it saves the state, and executes and logs actions."""
 
 from __future__ import annotations
 
@@ -63,7 +63,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Executor:
-    """Also implements ``ports.Notifier``, for the messages that all engines share."""
+    """Executes the guard's decisions, and implements ``ports.Notifier`` for shared
+    notifications."""
 
     settings: Settings
     fleet: Fleet
@@ -74,8 +75,12 @@ class Executor:
     log: ActionLog
 
     def save(self, change: Save, *, must: bool = False) -> Applied | None:
-        """Write a state; ``None``: another has been written since. If the table does not answer,
-        that is an error only if it ``must`` be saved."""
+        """Save a new state, or return ``None`` if another writer has changed the stored one.
+
+        The result is marked ``unsaved`` if the stored state couldn't be read. Unless the save is
+        ``required``, the same goes for a failed write, and for a table that lacks the deployment's
+        record.
+        """
         state = change.state
         stored = change.over
         if stored is None or (stored.record is None and state.record and not must):
@@ -90,16 +95,19 @@ class Executor:
         return Applied(state if state == stored else replace(state, serial=stored.serial + 1))
 
     def execute(self, action: Action, observation: Observation | None = None) -> Result:
-        """Do an action, and its alternative if it has one and needs it. ``observation``: what a
-        message says about the cluster."""
+        """Perform and log an action, followed by its fallback action if that's needed.
+
+        Errors are raised, except the expected errors of an action that ``may_fail``, which are
+        returned in the result. ``observation`` supplies the cluster details for a notification.
+        """
         if isinstance(action, Notify):
             self._compose_and_send(action, observation)
             return Result(self.clock.now())
-        result = self._try(action)
+        result = self._attempt(action)
         self.log.add(action, result)
         if isinstance(action, Deploy) and action.if_full and is_full(result.error):
             return self.execute(action.if_full)
-        if result.error and not (action.may_fail and _is_expected(action, result.error)):
+        if result.error and not (action.may_fail and _is_expected_error(action, result.error)):
             raise result.error
         if isinstance(action, Abandon) and action.otherwise and not result.value:
             return self.execute(action.otherwise)
@@ -113,7 +121,7 @@ class Executor:
         """Return the ARN of a revision, and register it first if it is an action."""
         return revision if isinstance(revision, str) else str(self.execute(revision).value)
 
-    def _try(self, action: Action) -> Result:
+    def _attempt(self, action: Action) -> Result:
         """Do an action once, and return its value or its error."""
         try:
             value = self._do(action)
@@ -128,7 +136,7 @@ class Executor:
         self.log.add(change, Result(self.clock.now(), nodes))
 
     def _do(self, action: Action) -> object:
-        """Make the calls of an action, and return its value."""
+        """Call the adapter that performs this type of action, and return its result, if any."""
         ports = self.ports
         match action:
             case TakeStep() | CompareCopies() | CheckNode() if self.settings.observe_only:
@@ -166,7 +174,7 @@ class Executor:
                     action.node, self.revision(action.revision), action.parameters
                 )
             case Abandon():
-                return self.fleet.abandon(action.node) and not self._has_deployed_anew(action)
+                return self.fleet.abandon(action.node) and not self._has_newer_deployment(action)
             case Tag(service, tags, without=()):
                 self.fleet.tag(service, tags)
             case Tag(service, without=keys):
@@ -200,19 +208,22 @@ class Executor:
         return None
 
     def _claim_turn(self, claim: ClaimTurn) -> bool:
-        """Store the promise, and return whether the turn is ours. If the SDK repeats a write whose
-        reply was lost, its condition fails, although the promise is stored. So a random number
-        beside the time says whose it is."""
-        ours = (claim.at, float(secrets.randbits(48)))
+        """Try to claim a turn among concurrent invocations, and return whether this one got it.
+
+        The journal holds the last claim's time and a random token. The claim fails if that time is
+        after ``claim.after``. The token identifies our own claim when the SDK retries a write whose
+        reply was lost, and the retry's condition fails.
+        """
+        own_claim = (claim.at, float(secrets.randbits(48)))
         reads = []
 
-        def promise(last: tuple[float, ...]) -> tuple[float, ...]:
-            reads.append(last)
-            return last if last and last[0] > claim.after else ours
+        def promise(stored_claim: tuple[float, ...]) -> tuple[float, ...]:
+            reads.append(stored_claim)
+            return stored_claim if stored_claim and stored_claim[0] > claim.after else own_claim
 
-        return self.store.named(Journal.TURN).change(promise) or ours in reads
+        return self.store.named(Journal.TURN).change(promise) or own_claim in reads
 
-    def _has_deployed_anew(self, action: Abandon) -> bool:
+    def _has_newer_deployment(self, action: Abandon) -> bool:
         """Whether ECS has rolled back with a newer deployment than the action allows."""
         if action.no_newer_than is None:
             return False
@@ -220,23 +231,27 @@ class Executor:
         return service.primary.at > action.no_newer_than
 
     def _compose_and_send(self, action: Notify, observation: Observation | None) -> None:
-        """Word a message and send it, unless it is sent only once and was."""
+        """Compose and send a notification, unless its deduplication key (``once``) was already
+        used."""
         from quorumshift.guard.views.messages import word
 
-        sent = self.store.sent
-        if action.once and sent.was_sent(action.once):
+        sent_messages = self.store.sent
+        if action.once and sent_messages.was_sent(action.once):
             return
-        if isinstance(action, UnlockChanged):  # its tags and releases start several reconcilers
-            if not sent.claim(f"{action.once}-{self.clock.now() // 60:.0f}"):
+        if isinstance(action, UnlockChanged):
+            # An unlock triggers several reconcilers at once. Let only one a minute report it.
+            if not sent_messages.claim(f"{action.once}-{self.clock.now() // 60:.0f}"):
                 return
             self.execute(Append(Journal.UNLOCKS, action.unlock))
         self.notify(word(action, self.settings, observation), can_wait=action.can_wait)
         if action.once:
-            sent.claim(action.once)  # only now, so that a message that fails is sent again
+            sent_messages.claim(action.once)  # only now, so that a message that fails is sent again
 
 
-def _is_expected(action: Action, error: Exception) -> bool:
-    """Whether an action that may fail has failed as such actions do. A renewal may also be denied,
-    and must then not keep the others from being tried."""
+def _is_expected_error(action: Action, error: Exception) -> bool:
+    """Return whether this error is tolerated in an action that may fail.
+
+    For a lock renewal, so is any AWS error, such as a denial, which mustn't block other renewals.
+    """
     is_denied = isinstance(action, RenewLocks) and isinstance(error, ClientError)
     return is_denied or isinstance(error, ChangeRefused | SnapshotFailed | Transient)

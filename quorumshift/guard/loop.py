@@ -1,12 +1,13 @@
-"""The one cycle of the guard: observe, decide, save, execute.
+"""The guard's control loop: observe, decide, save, execute.
 
-A poll, an event, the schedule, the repair loop and the watch differ only in their routine, which
-is a list of pure duties (``decisions.routines``). The loop itself decides nothing.
+Polls, events, the schedule, repairs and watches differ only in their *routine*
+(``decisions.routines``). A routine is a list of *duties*: pure functions that return a state change
+and actions. A *round* is one pass over the duties. The loop itself decides nothing.
 
-A duty asks for what it needs, and only then is that read: reading everything first would make each
-run depend on every AWS service. A poll does the steps itself, because most of its time is spent
-waiting for ECS. Several reconcilers may run at once, so they only lock tasks and remove dead
-voters. All other steps need an execution, whose name admits only one.
+An input is read only when a duty needs it, or every run would depend on every AWS service. A poll
+takes steps itself, because it spends most of its time waiting for ECS. Several reconcilers may run
+at once, so they only lock tasks and remove dead voters. All other steps need an execution, whose
+unique name excludes concurrent ones.
 """
 
 from __future__ import annotations
@@ -39,98 +40,108 @@ class Loop:
         self._deployments = deployments
         self._executor = deployments.executor
         self._clock = deployments.clock
-        self._known = known
+        self._context = known
 
     def run(self, routine: Routine) -> LoopContext:
-        """Do rounds for as long as the routine asks for them. Returns what is known in the end."""
-        while True:
-            poll = self._known.poll
-            try:
-                then = self._round(routine.duties)
-            except (Transient, ClientError) as error:
-                known = routine.after_error(
-                    replace(self._known, poll=poll, now=self._clock.now()), error
-                )
-                self._known = known or self._known
-                if routine.takes_steps and (known or isinstance(error, Transient)):
-                    self._run_without_table(tuple(StepKind))
-                if known is None:
-                    raise
-                then = self._cycle(routine.duties[-1])
-            if then is not LoopControl.NEXT_ROUND:
-                return self._known
-            self._known = self._known.next_round()
+        """Run rounds until the routine ends, and return the final context.
 
-    def _round(self, duties: Sequence[Duty]) -> LoopControl:
+        After an AWS error, a routine that takes steps may first try them without DynamoDB. If
+        ``after_error`` recovers, the round ends with its last duty. Otherwise, the error is raised.
+        """
+        while True:
+            poll = self._context.poll
+            try:
+                control = self._run_round(routine.duties)
+            except (Transient, ClientError) as error:
+                recovered = routine.after_error(
+                    replace(self._context, poll=poll, now=self._clock.now()), error
+                )
+                self._context = recovered or self._context
+                if routine.takes_steps and (recovered or isinstance(error, Transient)):
+                    self._run_without_table(tuple(StepKind))
+                if recovered is None:
+                    raise
+                control = self._run_duty(routine.duties[-1])
+            if control is not LoopControl.NEXT_ROUND:
+                return self._context
+            self._context = self._context.next_round()
+
+    def _run_round(self, duties: Sequence[Duty]) -> LoopControl:
         """Do the duties in their order, until one ends the round."""
         for duty in duties:
-            then = self._cycle(duty)
-            while then is LoopControl.SAME_DUTY:
-                then = self._cycle(duty)
-            if then is LoopControl.LAST_DUTY:
-                return self._cycle(duties[-1])
-            if then is not LoopControl.NEXT_DUTY:
-                return then
+            control = self._run_duty(duty)
+            while control is LoopControl.SAME_DUTY:
+                control = self._run_duty(duty)
+            if control is LoopControl.LAST_DUTY:
+                return self._run_duty(duties[-1])
+            if control is not LoopControl.NEXT_DUTY:
+                return control
         return LoopControl.RETURN
 
-    def _cycle(self, duty: Duty) -> LoopControl:
+    def _run_duty(self, duty: Duty) -> LoopControl:
         """Observe what a duty needs, let it decide, save its change, and execute its actions."""
-        plan = self._observe_and_decide(duty)
-        if plan is None:
+        result = self._observe_and_decide(duty)
+        if result is None:
             return LoopControl.NEXT_DUTY
-        self._known = plan.known
-        if plan.change:
-            self._save(plan.change)
-        self._execute(plan.actions)
-        if plan.steps_without_table:
-            self._run_without_table(plan.steps_without_table)
-        if plan.sleep:
-            self._sleep(plan.sleep)
-        return plan.then
+        self._context = result.known
+        if result.change:
+            self._save(result.change)
+        self._execute(result.actions)
+        if result.steps_without_table:
+            self._run_without_table(result.steps_without_table)
+        if result.sleep:
+            self._sleep(result.sleep)
+        return result.then
 
     def _sleep(self, seconds: float) -> None:
-        """Wait, and use a pause that is long enough to write the action log."""
+        """Sleep for ``seconds``, flushing the action log in that time if the pause is long
+        enough."""
         until = self._clock.now() + seconds
         if seconds >= pacing.QUIET:
             self._executor.log.flush()
         self._clock.sleep(max(0.0, until - self._clock.now()))
 
     def _observe_and_decide(self, duty: Duty) -> DutyResult | None:
-        """Ask the duty, and read what it lacks, until it answers."""
+        """Call the duty with the current time. Whenever it needs an input, load that and call it
+        again."""
         while True:
-            if (now := self._clock.now()) != self._known.now:
-                self._known = replace(self._known, now=now)
+            if (now := self._clock.now()) != self._context.now:
+                self._context = replace(self._context, now=now)
             try:
-                return duty(self._known)
-            except InputNotLoaded as unread:
-                name = unread.name
-            self._known = self._observer.read(name, self._known)
+                return duty(self._context)
+            except InputNotLoaded as missing_input:
+                name = missing_input.name
+            self._context = self._observer.read(name, self._context)
 
     def _save(self, change: Save | Event) -> None:
         """Store a state, or apply an event to the one that is stored."""
         if isinstance(change, Save):
-            self._known = replace(self._known, applied=self._executor.save(change))
+            self._context = replace(self._context, applied=self._executor.save(change))
         else:
-            applied = self._deployments.apply(change, self._known.poll.cache)
-            self._known = results.after_event(self._known, applied)
+            applied = self._deployments.apply(change, self._context.poll.cache)
+            self._context = results.after_event(self._context, applied)
 
     def _execute(self, actions: Sequence[Action]) -> None:
-        """Do the actions, up to the first that fails."""
-        observation = self._known.inputs.get(LoopContext.observation.name)
+        """Execute the actions and add their results to the context, stopping at the first
+        failure."""
+        observation = self._context.inputs.get(LoopContext.observation.name)
         for action in actions:
             result = self._executor.execute(action, observation)
-            self._known = results.after_action(self._known, action, result)
+            self._context = results.after_action(self._context, action, result)
             if result.error:
                 return
 
     def _run_without_table(self, allowed: tuple[StepKind, ...]) -> None:
-        """Take the shared steps of these kinds with ECS and the nodes alone, if those answer."""
-        known = self._known
-        self._known = routines.without_table(known, allowed)
+        """Take the ``allowed`` steps using only ECS and the nodes, ignoring transient errors.
+
+        Afterwards, restore the original context, keeping only whether the locks were renewed.
+        """
+        original = self._context
+        self._context = routines.without_table(original, allowed)
         try:
             with contextlib.suppress(Transient):
-                self._round(routines.WITHOUT_TABLE.duties)
+                self._run_round(routines.WITHOUT_TABLE.duties)
         finally:
-            self._known = known.with_notes(
-                replace(known.notes, has_renewed=self._known.notes.has_renewed)
+            self._context = original.with_notes(
+                replace(original.notes, has_renewed=self._context.notes.has_renewed)
             )

@@ -1,6 +1,11 @@
-"""Does all reads of the loop. Each reading of ``LoopContext`` has a method of the same name here.
+"""Performs the loop's reads. Each ``LazyInput`` of ``LoopContext`` has a loader of the same name
+here.
 
-A method that needs another reading asks for it before it calls AWS, because it is then run again.
+Accessing an input that isn't loaded yet restarts the loader, so each loader accesses its inputs
+before it calls AWS.
+
+A *cache* is the data that an execution carries between polls, including its deployment record. A
+*thorough* poll rereads the task lists, check results and alarms, which other polls may skip.
 """
 
 from __future__ import annotations
@@ -49,7 +54,7 @@ from quorumshift.ports.tasks import Roster
 
 
 class Observer:
-    """Serves one invocation, and remembers what need not be read twice in it."""
+    """Loads the inputs for one Lambda invocation, and caches those that it can reuse."""
 
     def __init__(self, deployments: RollingDeployments, ports: Ports) -> None:
         self._deployments = deployments
@@ -63,117 +68,120 @@ class Observer:
         self._alarms_at = 0.0
 
     def begin(self, invocation: Invocation) -> LoopContext:
-        """Return what is known before the first read."""
+        """Build the loop's initial context, with no inputs loaded."""
         ports = self._ports
-        limits = limits_of(
+        settings = limits_of(
             self._settings,
             compares=ports.observer.compares,
             promotes=ports.dialect.automatic_promotion,
         )
         return LoopContext(
-            limits, self._settings.policy, invocation, invocation.began, invocation.first
+            settings, self._settings.policy, invocation, invocation.began, invocation.first
         )
 
-    def read(self, name: str, known: LoopContext) -> LoopContext:
-        """Return the knowledge with this reading, and with those that it needs."""
+    def read(self, name: str, context: LoopContext) -> LoopContext:
+        """Return the context with the named input loaded, along with any inputs that it depends
+        on."""
         while True:
             try:
-                return known.with_input(getattr(LoopContext, name), getattr(self, name)(known))
-            except InputNotLoaded as unread:
-                needed = unread.name
-            known = self.read(needed, known)
+                return context.with_input(getattr(LoopContext, name), getattr(self, name)(context))
+            except InputNotLoaded as missing_input:
+                dependency = missing_input.name
+            context = self.read(dependency, context)
 
     # The table
 
-    def stored(self, known: LoopContext) -> GuardState:
+    def stored(self, context: LoopContext) -> GuardState:
         """Read the state as it is stored. The first read takes in what an older release wrote."""
         state = self._store.load(migrates=not self._has_migrated)
         self._has_migrated = True
         return state
 
-    def state(self, known: LoopContext) -> GuardState:
-        """Complete the stored state with what the revisions say of its versions."""
-        return self._deployments.resolved(known.stored)
+    def state(self, context: LoopContext) -> GuardState:
+        """Return the stored state, with incomplete versions filled in from their task
+        definitions."""
+        return self._deployments.resolved(context.stored)
 
-    def newest_state(self, known: LoopContext) -> GuardState:
-        """Read the state once more."""
+    def newest_state(self, context: LoopContext) -> GuardState:
+        """Reread the state, to see changes made since ``stored`` was loaded."""
         return self._deployments.resolved(self._store.load())
 
-    def identity(self, known: LoopContext) -> Identity | None:
+    def identity(self, context: LoopContext) -> Identity | None:
         """Read which cluster is guarded."""
         return self._store.identity.read()
 
-    def reported_health(self, known: LoopContext) -> Reported | None:
-        """Read what the last scheduled run saw and said."""
+    def reported_health(self, context: LoopContext) -> Reported | None:
+        """Read the cluster health that the last scheduled run observed and reported."""
         return self._store.named(Journal.HEALTH).read()
 
-    def reported_outages(self, known: LoopContext) -> tuple[SentAlert, ...]:
+    def reported_outages(self, context: LoopContext) -> tuple[SentAlert, ...]:
         """Read which outages were reported, and when."""
         return tuple(self._store.named(Journal.OUTAGES).newest_first())
 
-    def reported_gaps(self, known: LoopContext) -> tuple[SentAlert, ...]:
-        """Read which gaps were reported, and when."""
+    def reported_gaps(self, context: LoopContext) -> tuple[SentAlert, ...]:
+        """Read which gaps in the quorum's protection were reported, and when."""
         return tuple(self._store.named(Journal.GAPS).newest_first())
 
-    def troubles(self, known: LoopContext) -> tuple[OpenAlert, ...]:
-        """Read which troubles were reported, and have had no all-clear."""
+    def troubles(self, context: LoopContext) -> tuple[OpenAlert, ...]:
+        """Read the alerts that were sent and haven't been reported as resolved."""
         return alerts.open_troubles(self._store)
 
-    def done_after(self, known: LoopContext) -> str | None:
-        """Read after which ending of a deployment ``done`` was last sent."""
+    def done_after(self, context: LoopContext) -> str | None:
+        """Read the key of the last deployment ending after which the nodes got the ``done``
+        request."""
         return self._store.named(Journal.DONE).read()
 
-    def emptied_at(self, known: LoopContext) -> float | None:
+    def emptied_at(self, context: LoopContext) -> float | None:
         """Read when the cluster was last seen scaled to zero."""
         return self._store.named(Journal.EMPTIED).read()
 
-    def sightings(self, known: LoopContext) -> ObserveOnlyState | None:
-        """Read what the guard has seen while it only observed."""
+    def sightings(self, context: LoopContext) -> ObserveOnlyState | None:
+        """Read what the guard has recorded in observe-only mode."""
         return self._store.named(Journal.SIGHTINGS).read()
 
-    def backup(self, known: LoopContext) -> Backup:
+    def backup(self, context: LoopContext) -> Backup:
         """Read the last daily snapshot."""
         return self._store.named(Journal.BACKUP).read() or Backup()
 
-    def reported_backups(self, known: LoopContext) -> tuple[SentAlert, ...]:
-        """Read when it was found or reported missing."""
+    def reported_backups(self, context: LoopContext) -> tuple[SentAlert, ...]:
+        """Read when the daily snapshot was found or reported to be missing."""
         return tuple(self._store.named(Journal.NO_BACKUP).newest_first())
 
-    def older_stop(self, known: LoopContext) -> bool:
+    def older_stop(self, context: LoopContext) -> bool:
         """Read whether a command of an older release has stopped the execution's deployment."""
-        cache = known.poll.cache
+        cache = context.poll.cache
         return cache is not None and older_commands.has_stopped(self._store, cache.record)
 
-    def older_acceptance(self, known: LoopContext) -> bool:
-        """Read whether such a command has accepted another cluster."""
+    def older_acceptance(self, context: LoopContext) -> bool:
+        """Read whether an older release's CLI has run ``resume --accept-cluster``."""
         return older_commands.has_accepted_cluster(self._store)
 
     # The executions, and AWS's maintenance
 
-    def last_deploy(self, known: LoopContext) -> LastExecution:
+    def last_deploy(self, context: LoopContext) -> LastExecution:
         """Read the newest execution of ``deploy``."""
         return self._ports.sequence(Machine.DEPLOY).last()
 
-    def running_deploy(self, known: LoopContext) -> LastExecution:
+    def running_deploy(self, context: LoopContext) -> LastExecution:
         """Read the newest execution of ``deploy`` that runs."""
         return self._ports.sequence(Machine.DEPLOY).last("RUNNING")
 
-    def owner(self, known: LoopContext) -> LastExecution:
+    def owner(self, context: LoopContext) -> LastExecution:
         """Read the execution of the newest deployment."""
-        record = known.observation.record
+        record = context.observation.record
         return self._deployments.execution_of(record) if record else LastExecution()
 
-    def last_repair(self, known: LoopContext) -> LastExecution:
-        """Read the newest repair or watch."""
+    def last_repair(self, context: LoopContext) -> LastExecution:
+        """Read the newest execution that repairs or watches the cluster."""
         return self._ports.sequence(Machine.REPAIR).last()
 
-    def running_repair(self, known: LoopContext) -> LastExecution:
-        """Read the newest repair or watch that runs."""
+    def running_repair(self, context: LoopContext) -> LastExecution:
+        """Read the newest running execution that repairs or watches the cluster."""
         return self._ports.sequence(Machine.REPAIR).last("RUNNING")
 
-    def maintenance(self, known: LoopContext) -> tuple[DuePlan, LastExecution]:
+    def maintenance(self, context: LoopContext) -> tuple[DuePlan, LastExecution]:
         """Read which nodes AWS is going to stop, and the execution that a restart would follow."""
-        observation = known.observation
+        observation = context.observation
         return self._ports.maintainer.plan(
             observation.facts,
             busy=bool(find_unfinished_deployments(observation.services))
@@ -182,21 +190,22 @@ class Observer:
             failing=observation.state.has_failed_late,
         )
 
-    def urgent_maintenance(self, known: LoopContext) -> str:
-        """Read which of those nodes cannot wait for a hold any longer."""
+    def urgent_maintenance(self, context: LoopContext) -> str:
+        """Return why a hold must end before AWS stops nodes for maintenance, or an empty string."""
         return self._ports.maintainer.why_hold_must_end()
 
     # The services and the nodes
 
-    def services(self, known: LoopContext) -> Services:
-        """Read the services with their tasks, and ask no node."""
+    def services(self, context: LoopContext) -> Services:
+        """Read the services and their tasks from ECS, without contacting the nodes."""
         return self._fleet.survey()
 
-    def old_locks(self, known: LoopContext) -> OldLocks:
-        """Read which locks are due for renewal. No service stands in another's way."""
+    def old_locks(self, context: LoopContext) -> OldLocks:
+        """Find the locks that are due for renewal. An error in one service doesn't block the
+        others."""
         tasks = {}
         errors = []
-        seconds = known.policy.lock_minutes * 60 * RENEW_BELOW
+        seconds = context.policy.lock_minutes * 60 * RENEW_BELOW
         for service in self._settings.ecs_services:
             try:
                 if due := self._ports.protection.ending_within(service, seconds):
@@ -205,28 +214,30 @@ class Observer:
                 errors.append(str(error))
         return OldLocks(tasks, tuple(errors))
 
-    def image_gone(self, known: LoopContext) -> str:
-        """Ask the registry which image of the good version it has lost."""
-        record = known.observation.record
+    def image_gone(self, context: LoopContext) -> str:
+        """Return a message if an image that a rollback needs is missing from ECR, or an empty
+        string."""
+        record = context.observation.record
         return self._deployments.pinner.why_gone(record.versions) if record else ""
 
-    def observation(self, known: LoopContext) -> Observation:
-        """Read everything for one decision without an execution."""
-        state = known.state
-        identity = known.identity  # before the nodes are asked, or their log could look shorter
+    def observation(self, context: LoopContext) -> Observation:
+        """Observe the state, the services and the nodes, for a decision outside a deployment's
+        poll."""
+        state = context.state
+        identity = context.identity  # before the nodes are asked, or their log could look shorter
         services, missing = self._fleet.present()
         listings = self._fleet.listings([service.name for service in services])
-        return self._ask_nodes(
-            known, state, identity or Identity(), services, listings, missing=missing
+        return self._build_observation(
+            context, state, identity or Identity(), services, listings, missing=missing
         )
 
-    def second_observation(self, known: LoopContext) -> Observation:
+    def second_observation(self, context: LoopContext) -> Observation:
         """Read the same again, to confirm what the first observation has shown."""
-        return self.observation(known)
+        return self.observation(context)
 
-    def _ask_nodes(
+    def _build_observation(
         self,
-        known: LoopContext,
+        context: LoopContext,
         state: GuardState,
         identity: Identity,
         services: Services,
@@ -235,7 +246,12 @@ class Observer:
         missing: tuple[str, ...] = (),
         follows: bool = False,
     ) -> Observation:
-        """Ask the nodes, and join their answers with the rest. ``follows``: an execution asks."""
+        """Query the nodes, and combine their replies with the guard's state and the ECS tasks.
+
+        The result accounts for operator unlocks, scaling, members that run outside the services,
+        and whether the cluster matches the stored ``identity``. ``missing`` lists services that
+        weren't found, and ``follows`` is set when an execution is tracking a deployment.
+        """
         settings = self._settings
         roster, tasks = self._fleet.tasks(services, deploying=follows, read=listings)
         if registry.server_kind(settings.dialect).checks_replacements(settings):
@@ -244,22 +260,24 @@ class Observer:
         state = state.with_unlock_tags(services, cluster.at)
         if unlock := state.unlocked(cluster.at):
             tasks = unlock.mark_tasks(tasks)
-        if known.limits.is_scaled_to_zero(services, missing):
+        if context.limits.is_scaled_to_zero(services, missing):
             tasks = tuple(replace(service, unlocked=service.tasks) for service in tasks)
         if not (follows or any(service.outdated for service in tasks)):
             cluster = wait_after_scale_in(cluster, roster.scaled_in, settings.policy)
         services = self._fleet.with_tasks(services, listings)
-        outside = outsiders(cluster, identity, services, managed=settings.manages_members)
-        facts = derive_facts(sparing(cluster, outside), self._ports.dialect, settings.policy)
-        static = () if settings.manages_members else tasks
+        external_members = outsiders(cluster, identity, services, managed=settings.manages_members)
+        analysis = derive_facts(
+            sparing(cluster, external_members), self._ports.dialect, settings.policy
+        )
+        static_tasks = () if settings.manages_members else tasks
         return Observation(
-            facts=replace(facts, observation=recognised(facts, identity, static)),
+            facts=replace(analysis, observation=recognised(analysis, identity, static_tasks)),
             services=services,
             tasks=tasks,
             state=state.with_good_versions(services),
             missing=missing,
             frozen=why_frozen(settings.freezes, settings.freeze_time_zone, self._clock.now()),
-            outsiders=outside,
+            outsiders=external_members,
         )
 
     def _mark_tasks(self, roster: Roster, services: Services, state: GuardState) -> Roster:
@@ -274,94 +292,115 @@ class Observer:
 
     # A poll
 
-    def polled(self, known: LoopContext) -> Polled:
-        """Read everything for one decision of an execution, as far as its cache does not have
-        it."""
-        last = known.poll
+    def polled(self, context: LoopContext) -> Polled:
+        """Observe the cluster for one poll of a deployment, reusing cached data where possible.
+
+        Tasks are listed again in a thorough poll. Otherwise, the cached tasks are only described,
+        or not read at all if the last rule expects no change in them. If a later deployment owns
+        the stored state, this poll uses its own cached record instead.
+        """
+        last_poll = context.poll
         services = self._fleet.services()
-        unchanged = last.cache.unchanged(services, known.now) if last.cache else {}
-        is_thorough = pacing.needs_thorough_read(known) or len(unchanged) < len(services)
-        stored, cache, checks = self._read_table(known, is_thorough=is_thorough)
-        if self._clock.now() - known.now > pacing.FRESH:  # the table took long
+        cached_arns = last_poll.cache.unchanged(services, context.now) if last_poll.cache else {}
+        is_thorough = pacing.needs_thorough_read(context) or len(cached_arns) < len(services)
+        stored, cache, checks = self._read_table(context, is_thorough=is_thorough)
+        if self._clock.now() - context.now > pacing.FRESH:  # the table took long
             services = self._fleet.services()
-            unchanged = {}
+            cached_arns = {}
             is_thorough = True
-        if is_thorough or not last.cluster:
-            self._listings = self._fleet.listings([service.name for service in services], unchanged)
+        if is_thorough or not last_poll.cluster:
+            self._listings = self._fleet.listings(
+                [service.name for service in services], cached_arns
+            )
             arns = {name: listing.arns for name, listing in self._listings.items()}
-            cache = cache.after_listing(services, arns, known.now)
-        elif not (self._listings and row_of(last.rule).tasks_rest):
-            running = [node.task for node in last.cluster.nodes if node.task]
-            self._listings = self._fleet.described(unchanged, running)
+            cache = cache.after_listing(services, arns, context.now)
+        elif not (self._listings and row_of(last_poll.rule).tasks_rest):
+            running = [node.task for node in last_poll.cluster.nodes if node.task]
+            self._listings = self._fleet.described(cached_arns, running)
 
         state = self._deployments.resolved(cache.over(stored))
-        later = state.record.id if state.record and state.record.id != cache.record.id else ""
-        if later:
+        superseded_by = (
+            state.record.id if state.record and state.record.id != cache.record.id else ""
+        )
+        if superseded_by:
             stored = None
             state = GuardState.of(cache.record)
-        alarms = self._read_alarms(last, cache.record, is_thorough=is_thorough)
-        unfit = self._why_unfit(last, cache.record, services)
-        observation = self._ask_nodes(
-            known, state, cache.identity, services, self._listings, follows=True
+        alarms = self._read_alarms(last_poll, cache.record, is_thorough=is_thorough)
+        unguardable_reason = self._explain_unguardable(last_poll, cache.record, services)
+        observation = self._build_observation(
+            context, state, cache.identity, services, self._listings, follows=True
         )
-        observation = replace(observation, later=later, alarms=alarms, checks=checks, unfit=unfit)
+        observation = replace(
+            observation, later=superseded_by, alarms=alarms, checks=checks, unfit=unguardable_reason
+        )
         return Polled(observation, stored, state, cache, is_thorough)
 
     def _read_table(
-        self, known: LoopContext, *, is_thorough: bool
+        self, context: LoopContext, *, is_thorough: bool
     ) -> tuple[GuardState | None, Cache, tuple[HookResult, ...]]:
-        """Return the stored state, the cache, and the answers to checks and approvals. If the table
-        does not answer there is no state, and the deployment goes on by what ECS shows."""
-        last = known.poll
-        cache = last.cache
-        if cache and self._clock.now() < cache.read_at and not known.must_ask_table:
+        """Return the stored state, the updated cache, and the results of checks and approvals.
+
+        If DynamoDB is unavailable or failed recently, the state is ``None``, and the deployment
+        continues from the cache and ECS. Without a cache, this raises ``Transient``.
+        """
+        last_poll = context.poll
+        cache = last_poll.cache
+        if cache and self._clock.now() < cache.read_at and not context.must_ask_table:
             return None, cache, ()
         try:
-            stored = self.stored(known)
+            stored = self.stored(context)
             if cache is None:
                 cache = Cache(
-                    self._record_of(last.deployment.id), self.identity(known) or Identity()
+                    self._read_record(last_poll.deployment.id), self.identity(context) or Identity()
                 )
-            elif last.rule is Rule.CLUSTER_UNKNOWN:  # the operator may have accepted it
-                cache = replace(cache, identity=self.identity(known) or Identity())
+            elif last_poll.rule is Rule.CLUSTER_UNKNOWN:  # the operator may have accepted it
+                cache = replace(cache, identity=self.identity(context) or Identity())
             return (
                 stored,
-                replace(cache, read_at=0.0) if known.must_ask_table else cache,
-                self._read_answers(last, is_thorough=is_thorough),
+                replace(cache, read_at=0.0) if context.must_ask_table else cache,
+                self._read_check_results(last_poll, is_thorough=is_thorough),
             )
         except Transient:
             if cache is None:
                 raise
             return None, pacing.without_table(cache, self._clock.now()), ()
 
-    def _record_of(self, deployment: str) -> DeploymentRecord:
+    def _read_record(self, deployment: str) -> DeploymentRecord:
         """Read the record of a deployment. Raises ``Transient``."""
         if record := self._deployments.find(deployment):
             return record
         raise Transient(f"deployment {deployment} was not found in the guard's DynamoDB table")
 
-    def _read_answers(self, last: PollState, *, is_thorough: bool) -> tuple[HookResult, ...]:
-        """Read the deployment's evidence. An older command writes its approval only to the log."""
-        if last.rule is Rule.APPROVAL:
-            return self._store.evidence.read(last.deployment.id)
-        if is_thorough and last.phase is not Phase.ROLLING_BACK:
-            return self._store.evidence.stored(last.deployment.id)
+    def _read_check_results(
+        self, last_poll: PollState, *, is_thorough: bool
+    ) -> tuple[HookResult, ...]:
+        """Read the deployment's check results and approvals, if this poll needs them.
+
+        A pending approval is also looked up in the evidence log, where an older CLI writes it.
+        """
+        if last_poll.rule is Rule.APPROVAL:
+            return self._store.evidence.read(last_poll.deployment.id)
+        if is_thorough and last_poll.phase is not Phase.ROLLING_BACK:
+            return self._store.evidence.stored(last_poll.deployment.id)
         return ()
 
     def _read_alarms(
-        self, last: PollState, record: DeploymentRecord, *, is_thorough: bool
+        self, last_poll: PollState, record: DeploymentRecord, *, is_thorough: bool
     ) -> tuple[Alarm, ...]:
         """Read the alarms that guard the deployment. ``DescribeAlarms`` allows 9 calls a second,
         and no alarm's period is under ten, so a poll that only waits reads them less often."""
         if record.rolls_back or record.ignores_alarms_and_freeze:
             return ()
         if not is_thorough and self._clock.now() - self._alarms_at < pacing.IDLE:
-            return last.alarms
+            return last_poll.alarms
         self._alarms_at = self._clock.now()
         return self._ports.alarms.describe()
 
-    def _why_unfit(self, last: PollState, record: DeploymentRecord, services: Services) -> str:
-        """Say why a service that a tool has just updated cannot be deployed."""
-        updated = newly_updated(last, record, services)
+    def _explain_unguardable(
+        self, last_poll: PollState, record: DeploymentRecord, services: Services
+    ) -> str:
+        """Return why a newly updated service can't be deployed one node at a time, or an empty
+        string."""
+        updated = newly_updated(last_poll, record, services)
         revisions = {service.name: service.primary.revision for service in updated}
         return next(iter(self._deployments.why_unfit(updated, revisions, last=record)), "")

@@ -1,4 +1,8 @@
-"""Does ``unlock``, ``pause``, and the ``resume`` that ends them."""
+"""Implements ``unlock``, ``pause``, and the ``resume`` that ends them.
+
+An ``Unlock`` maps service names to task IDs, where an empty tuple covers the whole service. It's
+recorded both in service tags and in DynamoDB. ``by`` is always the operator's name.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +28,9 @@ from quorumshift.guard.model.unlocking import ID_LENGTH, Unlock
 if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
 
-_SHORTEST_ID = 6
+_MIN_ID_PREFIX_LENGTH = 6
 _REMOVAL_SECONDS = 3 * 3600
-_AWS_FAILS = (BotoCoreError, ClientError, Transient)
+_AWS_ERRORS = (BotoCoreError, ClientError, Transient)
 _TOO_OLD = (
     "the installed guard is too old for this command. Run `quorumshift install` to upgrade it"
 )
@@ -34,8 +38,8 @@ _TOO_OLD = (
 
 @dataclass(frozen=True, slots=True)
 class Overruler:
-    """``lambdas``, ``reconciler``: the client and the name of the function that takes up a change.
-    ``tell``: shows a warning."""
+    """Applies an operator's overrides. ``reconciler`` names the Lambda function that picks them
+    up."""
 
     deployments: RollingDeployments
     lambdas: Any
@@ -44,30 +48,39 @@ class Overruler:
 
     # Unlock
 
-    def planned(self, names: Sequence[str], seconds: int, by: str, why: str) -> tuple[Unlock, str]:
-        """Return the unlock of these nodes, by default of all, and what it may lose. It asks only
-        ECS. Raises ``InvalidRequest``."""
+    def planned(
+        self, names: Sequence[str], seconds: int, by: str, reason: str
+    ) -> tuple[Unlock, str]:
+        """Build an unlock for the named nodes, or for all if none is named, and describe its risks.
+
+        Any active unlock is merged in. No node is contacted. Raises ``InvalidRequest``.
+        """
         fleet = self.deployments.fleet
         services = fleet.with_listed_tasks(fleet.services())
         now = float(int(self.deployments.clock.now()))
         unlock = Unlock(
-            now, now + seconds, {} if names else {service.name: () for service in services}, by, why
+            now,
+            now + seconds,
+            {} if names else {service.name: () for service in services},
+            by,
+            reason,
         )
         for name in names:
-            unlock = replace(unlock, tasks=_tasks_named(name, services)).after(unlock)
+            unlock = replace(unlock, tasks=_resolve_node_name(name, services)).after(unlock)
         if earlier := self.deployments.unlock_now():
             unlock = unlock.after(earlier)
-        return unlock, _risk_text(
+        return unlock, _describe_unlock_risks(
             unlock, services, static=not self.deployments.settings.manages_members
         )
 
     def unlock(self, unlock: Unlock) -> list[str]:
-        """Release the locks, and return those tasks. Raises ``ChangeRefused``."""
+        """Record the unlock, release its locks, and return the tasks' ARNs. Raises
+        ``ChangeRefused``."""
         fleet = self.deployments.fleet
-        services = _covered_services(unlock, fleet.survey())
+        services = _list_unlocked_services(unlock, fleet.survey())
         for service in services:  # first, or the guard would lock them again
             self.deployments.executor.execute(Tag(service, unlock.tags(service.name)))
-        tasks = [task.arn for _, task in _covered_tasks(unlock, services)]
+        tasks = [task.arn for _, task in _list_unlocked_tasks(unlock, services)]
         executor = self.deployments.asked_by(unlock.by).executor
         with executor.log.batch():
             executor.execute(ReleaseLocks(tuple(tasks), node=unlock.nodes, why=unlock.reason))
@@ -75,32 +88,36 @@ class Overruler:
         return tasks
 
     def relock(self, unlock: Unlock) -> None:
-        """End it early. Raises ``ChangeRefused``."""
+        """End an unlock early, so that the guard locks the voters again. Raises
+        ``ChangeRefused``."""
         fleet = self.deployments.fleet
-        for service in _covered_services(unlock, fleet.services()):
+        for service in _list_unlocked_services(unlock, fleet.services()):
             self.deployments.executor.execute(Tag(service, {unlocking.TAG: unlocking.ENDED}))
         self._store_and_invoke_guard(replace(unlock, until=self.deployments.clock.now()))
 
     def unlock_for_removal(self, by: str) -> str:
-        """Release every lock, so that the functions take none again while they last. Returns what
-        to say. The stack releases whatever is left when they are gone."""
+        """Unlock every node while the guard is being removed, and return a message for the
+        operator.
+
+        The stack releases any remaining locks after its Lambda functions are deleted.
+        """
         try:
             unlock, _ = self.planned((), _REMOVAL_SECONDS, by, "the guard is being removed")
             return (
                 f"Released {len(self.unlock(unlock))} locks. Deployments are no longer protected."
             )
-        except (*_AWS_FAILS, QuorumshiftError) as error:
+        except (*_AWS_ERRORS, QuorumshiftError) as error:
             return (
                 f"Could not release the locks yet ({error}). They will be released after the "
                 "Lambda functions are deleted."
             )
 
     def forget(self) -> None:
-        """Remove the tags of an unlock from services without a guard, so that the next one does not
-        heed them. If that fails, they expire."""
+        """Remove the unlock tags after the guard's removal, so that a new guard doesn't obey them.
+        Failures are ignored, because the unlock expires anyway."""
         fleet = self.deployments.fleet
         keys = (unlocking.TAG, unlocking.WHO_TAG)
-        with contextlib.suppress(*_AWS_FAILS):
+        with contextlib.suppress(*_AWS_ERRORS):
             for service in fleet.present()[0]:
                 if unlocking.tags_of(service).keys() & keys:
                     self.deployments.executor.execute(Tag(service, without=keys))
@@ -116,7 +133,7 @@ class Overruler:
             return
         try:
             self.deployments.apply(Unlocked(unlock))
-        except _AWS_FAILS as error:
+        except _AWS_ERRORS as error:
             self.tell(
                 f"Could not update the DynamoDB table ({error}). The change is recorded only in "
                 "the service tags, and will be undone if a tool removes them."
@@ -124,7 +141,7 @@ class Overruler:
         try:
             event = json.dumps({"source": "quorumshift"}).encode()
             self.lambdas.invoke(FunctionName=self.reconciler, InvocationType="Event", Payload=event)
-        except _AWS_FAILS as error:
+        except _AWS_ERRORS as error:
             self.tell(
                 f"Could not invoke the guard ({error}). It will pick up the change within ten "
                 "minutes."
@@ -139,12 +156,13 @@ class Overruler:
         return record if record and (record.is_open or record.holds(services)) else None
 
     def pause(self, record: DeploymentRecord, by: str) -> bool:
-        """Hold its next node, or with nobody's name go on. Returns whether it was still running."""
+        """Pause the deployment before its next node, or resume it if ``by`` is empty. Return
+        whether the deployment is still running."""
         updated = self._apply(Paused(record.id, by))
         return updated.id == record.id and updated.status is RecordStatus.RUNNING
 
     def skip(self, record: DeploymentRecord, rule: Rule) -> None:
-        """Let this deployment pass a rule."""
+        """Let this deployment skip a rule that would make it wait."""
         self._apply(Skipping(record.id, rule))
 
     def _apply(self, event: Paused | Skipping) -> DeploymentRecord:
@@ -156,78 +174,85 @@ class Overruler:
         return record
 
 
-def _running_tasks(service: ServiceState) -> list[RanTask]:
+def _list_running_tasks(service: ServiceState) -> list[RanTask]:
+    """List the tasks that ECS isn't stopping and hasn't stopped."""
     return [task for task in service.tasks if task.wanted]
 
 
-def _covered_services(unlock: Unlock, services: Services) -> list[ServiceState]:
+def _list_unlocked_services(unlock: Unlock, services: Services) -> list[ServiceState]:
     return [service for service in services if service.name in unlock.tasks]
 
 
-def _covered_tasks(unlock: Unlock, services: Services) -> list[tuple[ServiceState, RanTask]]:
+def _list_unlocked_tasks(unlock: Unlock, services: Services) -> list[tuple[ServiceState, RanTask]]:
     return [
         (service, task)
         for service in services
-        for task in _running_tasks(service)
+        for task in _list_running_tasks(service)
         if unlock.covers(service.name, task.arn)
     ]
 
 
-def _short_id(task: RanTask, service: ServiceState) -> str:
+def _shorten_task_id(task: RanTask, service: ServiceState) -> str:
     """Return the start of a task's id, or all of it if that is ambiguous."""
-    start = arn_suffix(task.arn)[:ID_LENGTH]
-    alike = sum(arn_suffix(task.arn).startswith(start) for task in service.tasks)
-    return start if alike == 1 else arn_suffix(task.arn)
+    prefix = arn_suffix(task.arn)[:ID_LENGTH]
+    matches = sum(arn_suffix(task.arn).startswith(prefix) for task in service.tasks)
+    return prefix if matches == 1 else arn_suffix(task.arn)
 
 
-def _tasks_named(name: str, services: Services) -> dict[str, tuple[str, ...]]:
-    """Return the entry of ``Unlock.tasks`` for a node's name. Raises ``InvalidRequest``. A node
-    that has a service of its own is that service, whichever task it runs."""
+def _resolve_node_name(name: str, services: Services) -> dict[str, tuple[str, ...]]:
+    """Convert a service name, task ID or address to an entry of ``Unlock.tasks``.
+
+    If the node has its own service, the entry covers that whole service. Raises ``InvalidRequest``.
+    """
     per_node = len(services) > 1
-    start = arn_suffix(name)
+    id_prefix = arn_suffix(name)
     node_services = [service.name for service in services] if per_node else []
     if name in node_services:
         return {name: ()}
     for service in services:
-        for task in _running_tasks(service):
-            has_id = len(start) >= _SHORTEST_ID and arn_suffix(task.arn).startswith(start)
+        for task in _list_running_tasks(service):
+            has_id = len(id_prefix) >= _MIN_ID_PREFIX_LENGTH and arn_suffix(task.arn).startswith(
+                id_prefix
+            )
             if has_id or name == task.address:
-                whole = per_node and len(_running_tasks(service)) == 1
-                return {service.name: () if whole else (_short_id(task, service),)}
-    known = node_services or [_short_id(task, services[0]) for task in _running_tasks(services[0])]
-    raise InvalidRequest(f"unknown node {name!r}. Use --all, or choose from: {', '.join(known)}")
+                covers_service = per_node and len(_list_running_tasks(service)) == 1
+                return {service.name: () if covers_service else (_shorten_task_id(task, service),)}
+    choices = node_services or [
+        _shorten_task_id(task, services[0]) for task in _list_running_tasks(services[0])
+    ]
+    raise InvalidRequest(f"unknown node {name!r}. Use --all, or choose from: {', '.join(choices)}")
 
 
-def _risk_text(unlock: Unlock, services: Services, *, static: bool) -> str:
+def _describe_unlock_risks(unlock: Unlock, services: Services, *, static: bool) -> str:
     """Say what an unlock means for the tasks, the quorum and the data."""
-    covered = _covered_tasks(unlock, services)
+    covered = _list_unlocked_tasks(unlock, services)
     size = sum(int(service.described["desiredCount"]) for service in services)
     outdated = sum(task not in service.current for service, task in covered)
     if outdated:
-        when = (
+        timing = (
             f"A deployment is pending, so ECS will immediately stop {outdated} of the {size} nodes."
         )
     else:
-        when = (
+        timing = (
             "No deployment is pending for these nodes, so nothing stops now. The next deployment "
             "will stop them immediately."
         )
     if size - len(covered) >= quorum(size):
-        votes = "The cluster keeps its quorum only if the remaining nodes are healthy."
+        quorum_risk = "The cluster keeps its quorum only if the remaining nodes are healthy."
     else:
-        votes = (
+        quorum_risk = (
             "Too few nodes remain for a quorum, so the cluster will reject writes until the "
             "stopped nodes rejoin."
         )
     if static and all(task.version.keeps_data for _, task in covered):
-        data = "The data is on persistent volumes. Anything stored outside them is lost."
+        data_risk = "The data is on persistent volumes. Anything stored outside them is lost."
     elif size - len(covered) >= quorum(size):
-        data = (
+        data_risk = (
             "Replacement tasks start empty and copy the data from the remaining nodes. Any data "
             "that has no replica there is lost."
         )
     else:
-        data = (
+        data_risk = (
             "DATA MAY BE PERMANENTLY LOST: replacement tasks start empty and need a quorum to join."
         )
-    return f"{when} {votes} {data}"
+    return f"{timing} {quorum_risk} {data_risk}"

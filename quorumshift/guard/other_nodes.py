@@ -1,6 +1,6 @@
-"""Works out what a task definition of the first service means for the other services.
+"""Copies changes in the first service's task definition (the *edit*) to the other services.
 
-The preview of ``deploy`` and the state ``RegisterTaskDefinition`` both ask here.
+Both the preview of ``deploy`` and the ``RegisterTaskDefinition`` state use this module.
 """
 
 from __future__ import annotations
@@ -21,14 +21,15 @@ from quorumshift.guard.model.state import GuardState
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 
-_MOST_NAMED = 4
+_MAX_LISTED_SETTINGS = 4
 
 
 class OtherNodes:
-    """``definitions``: revision (ARN) → those of its family. ``new``: what the first service gets.
+    """Compares the first service's ``new`` task definition with those of the other services.
 
-    The edit is counted from before any unfinished deployment. That may have reached only some
-    services, and its fix must bring all to the same settings.
+    The edit is measured from before any unfinished deployment, which may have reached only some
+    services, so that a fix brings them all to the same settings. ``definitions`` returns the
+    adapter for a revision's family.
     """
 
     def __init__(
@@ -46,81 +47,95 @@ class OtherNodes:
             for name, arn in self._revisions.items()
         }
         self._first, *self._others = self._revisions
-        self._node = definitions(self._revisions[self._first]).find_container
+        self._find_container = definitions(self._revisions[self._first]).find_container
         self._new = new
 
     def registrations(self) -> dict[str, RegisterContents]:
-        """Return each other service's revision with the edit. Raises ``DeploymentRefused``."""
+        """Return the action that registers each other service's edited revision. Raises
+        ``DeploymentRefused``."""
         return {
-            name: RegisterContents(self._revisions[name], self._edited(name))
+            name: RegisterContents(self._revisions[name], self._apply_edit(name))
             for name in self._others
         }
 
     def warnings(self, *, every_node: bool) -> list[str]:
-        """Say which settings only the first service will have. Raises ``DeploymentRefused`` if
-        ``every_node`` cannot be done."""
+        """Warn about settings that only the first service will have.
+
+        With ``every_node``, the edit is copied, and this raises ``DeploymentRefused`` if it can't
+        be.
+        """
         if every_node:
-            return self._earlier_differences()
+            return self._warn_of_remaining_differences()
         try:
             missed = {
-                name: places
+                name: paths
                 for name in self._others
-                if (places := self._differences(self._contents[name], self._edited(name)))
+                if (paths := self._find_differences(self._contents[name], self._apply_edit(name)))
             }
-        except DeploymentRefused as why:
-            return [f"{self._left_out(self._others)}: {why}"]
+        except DeploymentRefused as refusal:
+            return [f"{self._describe_skipped_services(self._others)}: {refusal}"]
         if not missed:
             return []
         return [
-            f"{self._left_out([*missed])}: {_named(set().union(*missed.values()))}. To update all "
+            f"{self._describe_skipped_services([*missed])}: {_format_setting_paths(set().union(*missed.values()))}. To update all "
             "nodes, deploy with --every-node (every-node in the GitHub action, everyNode in a "
             f"request). If {self._first} already has the new settings, run `quorumshift rollback` "
             "first"
         ]
 
-    def _earlier_differences(self) -> list[str]:
-        """Warn of the settings in which all others agree, but not with the first service."""
-        second, *rest = map(self._edited, self._others)
-        own = (self._differences(second, other) for other in rest)
-        places = self._differences(self._new, second).difference(*own)
-        if not (rest and places):
+    def _warn_of_remaining_differences(self) -> list[str]:
+        """Warn about settings in which two or more other services all agree after the edit, but
+        differ from the first service."""
+        second, *rest = map(self._apply_edit, self._others)
+        node_specific = (self._find_differences(second, other) for other in rest)
+        paths = self._find_differences(self._new, second).difference(*node_specific)
+        if not (rest and paths):
             return []
         return [
-            f"{and_list(self._others)} will still differ from {self._first} in {_named(places)}, "
+            f"{and_list(self._others)} will still differ from {self._first} in {_format_setting_paths(paths)}, "
             "because only this deployment's changes are copied. If that is not intended, update "
             "them with your deployment tool"
         ]
 
-    def _edited(self, name: str) -> dict[str, Any]:
-        """Return a service's contents with the edit. It gets the image, whichever it had."""
-        own = self._contents[name]
-        old = self._with_node_of(self._contents[self._first], own)
+    def _apply_edit(self, name: str) -> dict[str, Any]:
+        """Return a service's task definition with the edit merged in, and with the new image.
+
+        The container's name and image are kept out of the three-way merge, so they can't conflict.
+        """
+        contents = self._contents[name]
+        old = self._copy_container_keys(self._contents[self._first], contents)
         try:
-            edited = merged(old, self._with_node_of(self._new, own), own)
-        except OwnSetting as place:
+            edited = merged(old, self._copy_container_keys(self._new, contents), contents)
+        except OwnSetting as setting:
             raise DeploymentRefused(
-                f"{place} is node-specific and cannot be copied from {self._first} to {name}. To "
+                f"{setting} is node-specific and cannot be copied from {self._first} to {name}. To "
                 "change it on every node, update each service with your deployment tool"
             ) from None
-        return self._with_node_of(edited, self._new, ("image",))
+        return self._copy_container_keys(edited, self._new, ("image",))
 
-    def _differences(self, one: Definition, other: Definition) -> set[str]:
-        """Return the places of the settings that differ."""
-        settings = (self._with_node_of(without_pins(each), self._new) for each in (one, other))
+    def _find_differences(self, first: Definition, second: Definition) -> set[str]:
+        """Return the paths of the settings that differ, except the node container's name and
+        image."""
+        settings = (
+            self._copy_container_keys(without_pins(contents), self._new)
+            for contents in (first, second)
+        )
         return {change.what for change in changes(*settings)}
 
-    def _with_node_of(
+    def _copy_container_keys(
         self, contents: Definition, other: Definition, keys: Sequence[str] = ("name", "image")
     ) -> dict[str, Any]:
         """Return a copy in which the node's container has these keys as in ``other``."""
         copied = copy.deepcopy(dict(contents))
-        self._node(copied).update({key: self._node(other)[key] for key in keys})
+        self._find_container(copied).update({key: self._find_container(other)[key] for key in keys})
         return copied
 
-    def _left_out(self, names: list[str]) -> str:
+    def _describe_skipped_services(self, names: list[str]) -> str:
         return f"the new settings apply only to {self._first}, not to {and_list(names)}"
 
 
-def _named(places: set[str]) -> str:
-    more = len(places) - _MOST_NAMED
-    return ", ".join(sorted(places)[:_MOST_NAMED]) + (f" and {more} more" if more > 0 else "")
+def _format_setting_paths(paths: set[str]) -> str:
+    more = len(paths) - _MAX_LISTED_SETTINGS
+    return ", ".join(sorted(paths)[:_MAX_LISTED_SETTINGS]) + (
+        f" and {more} more" if more > 0 else ""
+    )

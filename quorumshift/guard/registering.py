@@ -1,4 +1,9 @@
-"""Finds the revision of the first service that an execution deploys, and refuses an unfit one."""
+"""Chooses and registers the revisions that an execution deploys, and rejects unsuitable ones.
+
+The result is a *change*: JSON with the first service's revisions (``from`` and ``to``). It may also
+have the other services' revisions (``beside``), the revisions that we copied (``copies``), and the
+fingerprints of service settings to restore (``setups``).
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,8 @@ Json = dict[str, Any]
 
 
 class Registrar:
-    """Serves one invocation. ``definitions``: those of the first service."""
+    """Builds the change for one request. ``definitions`` is the first service's task definition
+    family."""
 
     def __init__(self, deployments: RollingDeployments, definitions: EcsTaskDefinitions) -> None:
         self._deployments = deployments
@@ -30,88 +36,103 @@ class Registrar:
         self._state = deployments.known(self._services)
 
     def revision_for(self, data: DeployState, register: Callable[[Json], Json]) -> Json:
-        """Return the change of the first service. ``register``: does what all engines do for a
-        request. Raises ``DeploymentRefused``."""
+        """Register the revisions that the request needs, and return the change.
+
+        ``register`` is the step that all engines share, which handles the first service. Raises
+        ``DeploymentRefused``.
+        """
         if data.request.restart:
-            return self._for_restart(data.request.restart)
+            return self._prepare_restart(data.request.restart)
         if data.data.get(FOLLOW):
-            return self._for_follower(automatic=is_automatic(data))
+            return self._prepare_external_change(automatic=is_automatic(data))
         services = self._services
-        self._refuse_unfit(services, {})
+        self._require_deployable(services, {})
         request = dict(data.data["request"])
-        named = data.request.task_definition or ""
-        if named == PREVIOUS and (earlier := revisions.previous(self._state, services)):
-            named = earlier
+        requested_revision = data.request.task_definition or ""
+        if requested_revision == PREVIOUS and (
+            earlier := revisions.previous(self._state, services)
+        ):
+            requested_revision = earlier
             request |= {"taskDefinition": earlier, "asServed": True}
         change = register(request)
-        base = self._definitions.resolve(named) if named else ""
-        wanted = primary_revisions(services)
+        base = self._definitions.resolve(requested_revision) if requested_revision else ""
+        target_revisions = primary_revisions(services)
         if revisions.edits_first_service(self._state, services, data.request, base):
-            change |= self._for_other_nodes(change, every_node=bool(data.request.every_node))
-            wanted |= change.get("beside", {})
-        elif named and not data.request.has_image:
-            change |= self._for_earlier_version(data.request, base)
-        self._refuse_unfit(services, wanted | {services[0].name: change["to"]})
+            change |= self._prepare_other_nodes(change, every_node=bool(data.request.every_node))
+            target_revisions |= change.get("beside", {})
+        elif requested_revision and not data.request.has_image:
+            change |= self._prepare_earlier_version(data.request, base)
+        self._require_deployable(services, target_revisions | {services[0].name: change["to"]})
         return change
 
-    def _for_other_nodes(self, change: Json, *, every_node: bool) -> Json:
-        """Return the other services' revisions with the first one's edit, or else a warning."""
+    def _prepare_other_nodes(self, change: Json, *, every_node: bool) -> Json:
+        """Return additions to the change: warnings about settings that will differ between services
+        and, with ``every_node``, the other services' revisions with the first one's edits."""
         new = self._definitions.contents(change["to"])
         others = OtherNodes(self._deployments.definitions, self._state, self._services, new)
-        more: Json = {}
+        additions: Json = {}
         if warnings := others.warnings(every_node=every_node):
-            more["warnings"] = [*change.get("warnings", ()), *warnings]
+            additions["warnings"] = [*change.get("warnings", ()), *warnings]
         if every_node:
             actions = others.registrations()
-            more["beside"] = {name: self._executor.revision(actions[name]) for name in actions}
-        return more
+            additions["beside"] = {name: self._executor.revision(actions[name]) for name in actions}
+        return additions
 
-    def _for_restart(self, name: str) -> Json:
-        """Return the revision that runs a service's version again, wherever its tags point now."""
+    def _prepare_restart(self, name: str) -> Json:
+        """Return the change that restarts a service on its current images, even if their tags
+        moved."""
         service = next(service for service in self._services if service.name == name)
-        self._refuse_unfit([service], primary_revisions([service]))
-        if gone := self._deployments.pinner.why_gone({name: service.version}):
+        self._require_deployable([service], primary_revisions([service]))
+        if missing_image := self._deployments.pinner.why_gone({name: service.version}):
             raise DeploymentRefused(
-                f"{gone}, so a replacement task could not start. Push the image again, or deploy "
+                f"{missing_image}, so a replacement task could not start. Push the image again, or deploy "
                 "another version"
             )
         old = service.primary.revision
         new = self._executor.revision(RegisterVersion(service.version))
         return self._change(old, new) | ({"copies": [new]} if new != old else {})
 
-    def _for_follower(self, *, automatic: bool) -> Json:
-        """Return what somebody else deploys. That has begun, and cannot be refused: it gets
-        ``"unfit"``, and then counts as a bad version."""
+    def _prepare_external_change(self, *, automatic: bool) -> Json:
+        """Return the change for a deployment that another tool started.
+
+        It's too late to reject it, so an unsuitable one gets ``"unfit"`` and counts as a bad
+        version.
+        """
         updated = revisions.updated_by_tool(self._state, self._services)
-        unfit = self._deployments.why_unfit(updated, primary_revisions(updated))
+        reasons = self._deployments.why_unfit(updated, primary_revisions(updated))
         old, new = revisions.followed_change(self._state, self._services, automatic=automatic)
         return self._change(old, self._executor.revision(new)) | (
-            {"unfit": unfit[0]} if unfit else {}
+            {"unfit": reasons[0]} if reasons else {}
         )
 
-    def _for_earlier_version(self, request: Request, base: str) -> Json:
-        """Return the other services' revisions if ``base`` (ARN) is the first one's in a good
-        version. In a rollback each container of the first service goes back too."""
+    def _prepare_earlier_version(self, request: Request, base: str) -> Json:
+        """Return additions to the change that restore the other services, if ``base`` (ARN) was the
+        first service's revision in a good version.
+
+        A rollback also restores all of the first service's images, and the service settings.
+        """
         first, *others = self._services
         if not (versions := revisions.versions_beside(self._state, self._services, request, base)):
             return {}
-        if gone := self._deployments.pinner.why_gone(versions):
-            raise DeploymentRefused(f"{gone}. Push it again, or deploy another version")
-        beside = {
+        if missing_image := self._deployments.pinner.why_gone(versions):
+            raise DeploymentRefused(f"{missing_image}. Push it again, or deploy another version")
+        other_revisions = {
             service.name: self._executor.revision(RegisterVersion(versions[service.name]))
             for service in others
         }
-        change: Json = {"beside": beside} if beside else {}
+        change: Json = {"beside": other_revisions} if other_revisions else {}
         if goes_back(request):
             base = self._executor.revision(RegisterVersion(versions[first.name]))
             setups = {
                 name: versions[name].setup for name in revisions.changing(self._services, versions)
             }
             change |= {"to": base, "image": self._definitions.image(base), "setups": setups}
-        copies = {*beside.values(), base} - {version.revision for version in versions.values()}
+        copies = {*other_revisions.values(), base} - {
+            version.revision for version in versions.values()
+        }
         return change | ({"copies": sorted(copies)} if copies else {})
 
-    def _refuse_unfit(self, services: Services, arns: Mapping[str, str]) -> None:
+    def _require_deployable(self, services: Services, arns: Mapping[str, str]) -> None:
         """Raise ``DeploymentRefused`` unless ECS can deploy these revisions one node at a time."""
         if reasons := self._deployments.why_unfit(services, arns):
             raise DeploymentRefused(reasons[0])

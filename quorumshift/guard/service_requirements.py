@@ -1,6 +1,8 @@
-"""Judges whether a service, as ECS describes it, can be deployed one node at a time.
+"""Checks whether an ECS service can be deployed one node at a time.
 
-``doctor`` shows the findings, and a deployment of ours is refused for them before it starts.
+Each check returns a ``Finding``. It passes if it has no fix, and is only a warning if it's
+``unsure``. ``doctor`` shows the findings, and a failed one blocks our deployments before they
+start.
 """
 
 from __future__ import annotations
@@ -24,8 +26,8 @@ if TYPE_CHECKING:
 Json = Mapping[str, Any]
 CONTROLLER, NETWORK_MODE = "controller", "network mode"
 READY = "ready"
-"""The finding on a declared server's container. Adding that must not close the way back."""
-_FEWEST_NODES = 3
+"""The name of the finding about a declared server's container. It must not block a rollback."""
+_MIN_NODES = 3
 _SECOND_SERVICE = "create a second service and migrate to it (docs/blue-green/adopting.md)"
 _SHARED_STORAGE = {
     "efsVolumeConfiguration",
@@ -39,8 +41,11 @@ with the task (Amazon ECS Developer Guide, "Use Amazon EBS volumes with Amazon E
 def limits_of(
     settings: Settings, *, compares: bool = False, promotes: bool = False
 ) -> GuardSettings:
-    """Return what the decisions need of the settings. ``compares``, ``promotes``: whether the
-    server can compare its copies, and gives new nodes a vote by itself."""
+    """Collect the settings that the guard's decisions need.
+
+    ``compares``: whether the server can compare its replicas' data.
+    ``promotes``: whether the server makes new nodes voters automatically.
+    """
     kind = registry.server_kind(settings.dialect)
     return GuardSettings(
         settings.manages_members,
@@ -63,12 +68,15 @@ def limits_of(
 def judge(
     settings: Settings, service: Json, definition: Json | None, serving: Json | None = None
 ) -> tuple[Finding, ...]:
-    """Judge one service and a revision for it. ``definition``: ``None`` if it is not known.
-    ``serving``: the revision that it replaces."""
-    if obstacles := tuple(_obstacles(service, definition)):
+    """Check a service's desired count, percentages, storage, ports and container.
+
+    ``definition`` is the task definition to deploy, if known, and ``serving`` is the one that it
+    replaces.
+    """
+    if obstacles := tuple(_find_obstacles(service, definition)):
         return obstacles
     desired = int(service["desiredCount"])
-    node = _node_container(settings, definition or {})
+    node = _find_node_container(settings, definition or {})
     if settings.services and desired != 1 and not settings.pooled:
         fix = "set the desired count to 1, because each service in cluster.services runs one node"
         return (Finding("tasks", f"the desired count is {desired}", fix),)
@@ -76,22 +84,25 @@ def judge(
     variables = {
         variable["name"]: variable.get("value", "") for variable in node.get("environment") or ()
     }
+    # Without the variables that make it wait to be added, a new node may vote on its own.
     votes_by_itself = kind.full_capabilities.automatic_promotion or bool(
         node and lacking(kind.environment(settings.raft_waits_with), variables)
     )
-    findings = [_percentages(settings, service, votes_by_itself).judge()] if desired else []
+    findings = [_build_percentages(settings, service, votes_by_itself).judge()] if desired else []
     if definition and settings.membership == STATIC:
-        findings.append(_judge_disk(kind, kind.may_lose_disk(settings), definition, node))
+        findings.append(_check_disk(kind, kind.may_lose_disk(settings), definition, node))
         findings += kind.judge_task(settings, definition)
         findings += kind.judge_node(settings, node, find_volumes(settings, definition))
     if definition and (definition.get("networkMode") or "bridge") != "awsvpc":
-        findings += _judge_host_ports(settings, service, definition)
+        findings += _check_host_ports(settings, service, definition)
     if node:
-        findings += kind.judge_container(node, _node_container(settings, serving or {}) or node)
+        findings += kind.judge_container(
+            node, _find_node_container(settings, serving or {}) or node
+        )
     return tuple(findings)
 
 
-def _obstacles(service: Json, definition: Json | None) -> Iterator[Finding]:
+def _find_obstacles(service: Json, definition: Json | None) -> Iterator[Finding]:
     """Yield what rules out a rolling deployment altogether."""
     controller = (service.get("deploymentController") or {}).get("type") or "ECS"
     strategy = (service.get("deploymentConfiguration") or {}).get("strategy") or "ROLLING"
@@ -116,8 +127,8 @@ def _obstacles(service: Json, definition: Json | None) -> Iterator[Finding]:
         )
 
 
-def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> Iterator[Finding]:
-    """Judge whether the nodes can be found and replaced at their instances' ports."""
+def _check_host_ports(settings: Settings, service: Json, definition: Json) -> Iterator[Finding]:
+    """Yield the problems with reaching and replacing nodes that use host or bridge networking."""
     name = "host ports"
     ports = host_ports(definition)
     port = settings.raft_port
@@ -128,13 +139,13 @@ def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> It
         return
     if settings.membership == STATIC:
         return
-    if moved := [
+    if remapped_ports := [
         number for number in (port, settings.raft_peer_port) if ports.get(number, number) != number
     ]:
         fix = 'set hostPort to match containerPort, or set cluster.membership = "static"'
         yield Finding(
             name,
-            f"port {moved[0]} maps to a different host port, so new members would be added with "
+            f"port {remapped_ports[0]} maps to a different host port, so new members would be added with "
             "the wrong port",
             fix,
         )
@@ -148,22 +159,23 @@ def _judge_host_ports(settings: Settings, service: Json, definition: Json) -> It
             "each new task needs a free container instance, because ECS is not allowed to stop an "
             "old task first"
         )
-        enough = 100 * (desired - 1) // desired
-        fix = f"keep a spare instance, or set minimumHealthyPercent to {enough}"
+        suggested_percent = 100 * (desired - 1) // desired
+        fix = f"keep a spare instance, or set minimumHealthyPercent to {suggested_percent}"
         yield Finding(name, problem, fix, unsure=True)
 
 
 def controller_fix(controller: str) -> str:
-    """Say what to do about a service that ECS itself does not deploy."""
-    fitting = registry.engine_of_controller(controller)
-    then = f'set deployment.engine = "{fitting}"' if fitting else _SECOND_SERVICE
-    return f"rolling deployments require the ECS deployment controller; {then}"
+    """Return the advice for a service whose deployment controller isn't ECS."""
+    engine = registry.engine_of_controller(controller)
+    advice = f'set deployment.engine = "{engine}"' if engine else _SECOND_SERVICE
+    return f"rolling deployments require the ECS deployment controller; {advice}"
 
 
-def _node_container(settings: Settings, definition: Json) -> Json:
-    """Return the container that maps a port of the Raft, or else the one that is deployed."""
+def _find_node_container(settings: Settings, definition: Json) -> Json:
+    """Return the container that maps a Raft port, or else the configured one, or an empty
+    mapping."""
     containers = definition.get("containerDefinitions") or ()
-    serving = (
+    with_raft_port = (
         container
         for port in (settings.raft_peer_port, settings.raft_port)
         for container in containers
@@ -173,41 +185,50 @@ def _node_container(settings: Settings, definition: Json) -> Json:
     )
     names = (settings.container, *settings.other_containers)
     return next(
-        serving, next((container for container in containers if container["name"] in names), {})
+        with_raft_port,
+        next((container for container in containers if container["name"] in names), {}),
     )
 
 
 def safer_percentages(settings: Settings, service: Json) -> dict[str, Any]:
-    """Return the parameters of UpdateService that correct a service's percentages; empty: they are
-    safe. They must still be safe when a desired count that is too low is raised again."""
+    """Return the UpdateService parameters that fix unsafe deployment percentages, if there are any.
+
+    The percentages must stay safe when a desired count that's too low is raised again.
+    """
     automatic = registry.server_kind(settings.dialect).full_capabilities.automatic_promotion
     if settings.manages_members and not settings.services:
-        service = {**service, "desiredCount": max(int(service["desiredCount"]), _FEWEST_NODES)}
-    return _percentages(settings, service, automatic).correction()
+        service = {**service, "desiredCount": max(int(service["desiredCount"]), _MIN_NODES)}
+    return _build_percentages(settings, service, automatic).correction()
 
 
 def without_guard(settings: Settings, services: Iterable[Json]) -> str:
-    """Say what ECS would do to these services at their next deployment."""
+    """Describe what ECS would do in these services' next deployment if there were no guard."""
     return unguarded_text(
-        [_percentages(settings, service, votes_by_itself=False) for service in services]
+        [_build_percentages(settings, service, votes_by_itself=False) for service in services]
     )
 
 
-def _percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Percentages:
+def _build_percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Percentages:
+    """Collect the inputs for checking ``minimumHealthyPercent`` and ``maximumPercent``."""
     desired = int(service["desiredCount"])
     voters = settings.policy.wanted_voters(desired) or desired
-    beside = settings.pooled and len(settings.ecs_services) == 1
-    return Percentages(service, voters, settings.membership == STATIC, votes_by_itself, beside)
+    is_single_pool = settings.pooled and len(settings.ecs_services) == 1
+    return Percentages(
+        service, voters, settings.membership == STATIC, votes_by_itself, is_single_pool
+    )
 
 
-def _judge_disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: Json) -> Finding:
-    """Judge whether a node finds its data again, or can do without."""
-    volumes = _written_volumes(definition, node)
-    if kept := volumes.get("instance"):
+def _check_disk(
+    kind: ServerKind, may_lose_disk: bool | None, definition: Json, node: Json
+) -> Finding:
+    """Check that a replaced node keeps its data, or can rejoin without it. ``may_lose_disk`` is
+    ``None`` if it's unknown whether the server supports that."""
+    volumes = _find_writable_volumes(definition, node)
+    if persistent := volumes.get("instance"):
         return Finding(
-            "disk", f"volume {kept} is persistent; make sure that the data is stored there"
+            "disk", f"volume {persistent} is persistent; make sure that the data is stored there"
         )
-    if rejoins:
+    if may_lose_disk:
         return Finding("disk", "nodes can safely rejoin with an empty disk")
     if local := volumes.get("task"):
         fix = "make sure that a placement constraint keeps the task on that instance"
@@ -216,36 +237,38 @@ def _judge_disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: 
         "there is no persistent volume, so a replaced node rejoins with its old member ID and an "
         "empty disk"
     )
-    if rejoins is None:
+    if may_lose_disk is None:
         fix = (
             "make sure that your server supports this. A node that loses its log and voting state "
             "can lose committed writes"
         )
         return Finding("disk", problem, fix, unsure=True)
-    other = 'cluster.membership = "managed" if each new task waits to be added with a new member ID'
+    alternative = (
+        'cluster.membership = "managed" if each new task waits to be added with a new member ID'
+    )
     if not kind.full_capabilities.removal:
         problem = "there is no persistent volume, so a replaced node rejoins with an empty disk"
-        other = f"raft.{kind.name}.empty_disk = true if the server officially supports this"
+        alternative = f"raft.{kind.name}.empty_disk = true if the server officially supports this"
     fix = "store the data on a persistent volume that your server supports"
     if kind.has_alternative_to_volume(node):
-        fix += f", or set {other}"
+        fix += f", or set {alternative}"
     return Finding("disk", f"{problem}, which can lose committed writes", fix)
 
 
 def keeps_data(definition: Json) -> bool:
     """Whether a container writes to a volume that outlives the task."""
     containers = definition.get("containerDefinitions") or ()
-    return any(_written_volumes(definition, container) for container in containers)
+    return any(_find_writable_volumes(definition, container) for container in containers)
 
 
 def find_volumes(settings: Settings, definition: Json) -> tuple[str, ...]:
     """Return the paths at which the node's container can write to a persistent volume."""
-    return tuple(_find_mounts(definition, _node_container(settings, definition)))
+    return tuple(_find_mounts(definition, _find_node_container(settings, definition)))
 
 
 def read_storage(settings: Settings, definition: Json) -> Storage:
     """Return where a revision stores the server's data."""
-    node = _node_container(settings, definition)
+    node = _find_node_container(settings, definition)
     return Storage(
         _find_mounts(definition, node),
         registry.server_kind(settings.dialect).find_data_directories(node),
@@ -254,8 +277,8 @@ def read_storage(settings: Settings, definition: Json) -> Storage:
 
 
 def _find_mounts(definition: Json, container: Json) -> dict[str, str]:
-    """Return ``Storage.mounts`` for the persistent volumes that a container can write to."""
-    volumes = filter(_outlives, definition.get("volumes") or ())
+    """Map the path of each writable, persistent mount in a container to its volume's identity."""
+    volumes = filter(_classify_persistence, definition.get("volumes") or ())
     sources = {volume["name"]: _identify_volume(volume) for volume in volumes}
     return {
         mount["containerPath"]: sources[mount["sourceVolume"]]
@@ -278,19 +301,20 @@ def _identify_volume(volume: Json) -> str:
     return f"{system}:{access_point}/{shared.get('rootDirectory') or '/'}"
 
 
-def _written_volumes(definition: Json, container: Json) -> dict[str, str]:
-    """Return the first volume that a container writes to for each lifetime; see ``_outlives``."""
+def _find_writable_volumes(definition: Json, container: Json) -> dict[str, str]:
+    """Map ``instance`` and ``task`` to the container's first writable volume that outlives it."""
     mounts = container.get("mountPoints") or ()
     written = {mount.get("sourceVolume") for mount in mounts if not mount.get("readOnly")}
     volumes: dict[str, str] = {}
     for volume in definition.get("volumes") or ():
-        if volume["name"] in written and (lifetime := _outlives(volume)):
+        if volume["name"] in written and (lifetime := _classify_persistence(volume)):
             volumes.setdefault(lifetime, volume["name"])
     return volumes
 
 
-def _outlives(volume: Json) -> str:
-    """Say what a volume outlives: ``instance``, ``task``, or empty for neither."""
+def _classify_persistence(volume: Json) -> str:
+    """Return ``instance`` if a volume outlives its EC2 instance, ``task`` if it outlives only the
+    task, or an empty string if it's ephemeral."""
     docker = volume.get("dockerVolumeConfiguration") or {}
     shared = docker.get("scope") == "shared"
     if volume.keys() & _SHARED_STORAGE or (shared and docker.get("driver", "local") != "local"):

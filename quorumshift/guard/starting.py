@@ -1,5 +1,7 @@
-"""The states of an execution before its first poll. Each reads, asks a decision, and has the
-executor act. ``data`` is always the execution's data."""
+"""Implements the Step Functions states that run before a deployment's first poll.
+
+``data`` is always the execution's data.
+"""
 
 from __future__ import annotations
 
@@ -25,43 +27,50 @@ from quorumshift.usecases.starting import Preemption, PreemptionDecision
 
 
 def make_room(deployments: RollingDeployments, data: DeployState) -> Preemption:
-    """Have the deployment that is in the way roll back. One whose execution has ended, or that
-    cannot go back, is held, and then superseded. Raises ``DeploymentActive``."""
-    last = data.optional(Preemption, "room") or Preemption(PreemptionDecision.WAIT)
+    """Roll back the deployment in progress to make way for this one, and return the progress so
+    far.
+
+    The state machine repeats this until the decision is ``FREE``. A deployment that has lost its
+    execution or can't roll back is held, and then superseded. Raises ``DeploymentActive`` on
+    timeout.
+    """
+    preemption = data.optional(Preemption, "room") or Preemption(PreemptionDecision.WAIT)
     other = deployments.newest()
-    if other is None or not other.is_open or last.deployment not in ("", other.id):
-        return replace(last, decision=PreemptionDecision.FREE)
-    if last.waited >= PREEMPTION_TIMEOUT_SECONDS:
+    if other is None or not other.is_open or preemption.deployment not in ("", other.id):
+        return replace(preemption, decision=PreemptionDecision.FREE)
+    if preemption.waited >= PREEMPTION_TIMEOUT_SECONDS:
         raise DeploymentActive(
             f"deployment {other.id} was still rolling back after "
             f"{PREEMPTION_TIMEOUT_SECONDS // 60} minutes. "
             "Wait for it to finish (see `quorumshift status`), then deploy again"
         )
-    last = replace(last, waited=last.waited + data.timing.poll_seconds)
-    event = _event_to_preempt(deployments, other)
+    preemption = replace(preemption, waited=preemption.waited + data.timing.poll_seconds)
+    event = _choose_preemption_event(deployments, other)
     if isinstance(event, Stopped):
-        mark = preempted_by(data.execution.name, data.request.initiator, data.request.what())
-        deployments.executor.execute(AddEvidence(other.id, mark))
+        evidence = preempted_by(data.execution.name, data.request.initiator, data.request.what())
+        deployments.executor.execute(AddEvidence(other.id, evidence))
     if event:
         deployments.apply(event)
     if isinstance(event, Orphaned):
-        return replace(last, reason=f"no Step Functions execution is tracking {other.id}")
+        return replace(preemption, reason=f"no Step Functions execution is tracking {other.id}")
     return replace(
-        last, reason=f"{other.id} is being rolled back", deployment=other.id, stopped=True
+        preemption, reason=f"{other.id} is being rolled back", deployment=other.id, stopped=True
     )
 
 
-def _event_to_preempt(
+def _choose_preemption_event(
     deployments: RollingDeployments, record: DeploymentRecord
 ) -> Orphaned | Stopped | None:
-    """Look up the execution of an open deployment, and return what gets it out of the way."""
+    """Return the event that ends an open deployment: ``Orphaned`` if no execution tracks it,
+    ``Stopped`` to roll it back, or ``None`` to wait."""
     return endings.event_to_preempt(
         record, deployments.execution_of(record), deployments.clock.now()
     )
 
 
 def is_repair(deployments: RollingDeployments, data: DeployState) -> bool:
-    """Whether the deployment needs no healthy cluster. Each release is checked by itself."""
+    """Return whether the deployment is a repair, which may start on an unhealthy cluster. The guard
+    still checks each lock release separately."""
     return requests.is_repair_by_request(data) or requests.awaits_fix(
         deployments.state(), deployments.fleet.services()
     )
@@ -70,7 +79,8 @@ def is_repair(deployments: RollingDeployments, data: DeployState) -> bool:
 def save_snapshot(
     deployments: RollingDeployments, data: DeployState, until: float
 ) -> dict[str, Any]:
-    """Save the cluster's data by then, unless an earlier snapshot is the one to keep."""
+    """Save a snapshot by ``until`` (epoch seconds), and return its location or error as JSON. The
+    location is empty if an earlier deployment's snapshot should be kept instead."""
     if not data.saved:
         services = deployments.fleet.survey()
         if snapshots.keeps_earlier_snapshot(
@@ -100,36 +110,45 @@ def _update_services(
     services: Services,
     planned: Mapping[str, Deploy | EcsDeploymentRef],
 ) -> Updated:
-    """Start the planned deployments. Only a rollback may leave out a setting that ECS rejects."""
+    """Start the planned ECS deployments that don't exist yet, and return the event that records
+    them.
+
+    Only a rollback, which has service settings to restore, may omit a setting that ECS rejects.
+    """
     running = primary_revisions(services)
     targets: dict[str, EcsDeploymentRef] = {}
     omitted: dict[str, tuple[str, ...]] = {}
-    for name, todo in planned.items():
-        if isinstance(todo, EcsDeploymentRef):
-            targets[name] = todo
+    for name, deployment in planned.items():
+        if isinstance(deployment, EcsDeploymentRef):
+            targets[name] = deployment
         elif data.revision.setups:
-            differs = todo.revision != running[name]
-            targets[name], omitted[name] = deployments.restore(todo, restores_revision=differs)
+            revision_differs = deployment.revision != running[name]
+            targets[name], omitted[name] = deployments.restore(
+                deployment, restores_revision=revision_differs
+            )
         else:
-            targets[name] = deployments.executor.execute(todo).value
+            targets[name] = deployments.executor.execute(deployment).value
     return Updated(id_for(data.execution.id), targets, omitted=omitted)
 
 
 def create_deployment(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
-    """Record the deployment, and update every service that an earlier try has not updated. Raises
-    ``DeploymentActive`` and ``DeploymentRefused``."""
+    """Record the deployment, update the services, and return the state's JSON output.
+
+    A retry skips the services that are already updated. Raises ``DeploymentActive`` and
+    ``DeploymentRefused``.
+    """
     executor = deployments.executor
-    own = id_for(data.execution.id)
-    last = deployments.newest()
-    is_retry = last is not None and last.id == own
-    if last and last.is_open and not (is_retry or data.request.restart):
-        event = _event_to_preempt(deployments, last)
+    deployment_id = id_for(data.execution.id)
+    newest = deployments.newest()
+    is_retry = newest is not None and newest.id == deployment_id
+    if newest and newest.is_open and not (is_retry or data.request.restart):
+        event = _choose_preemption_event(deployments, newest)
         if isinstance(event, Orphaned):
             deployments.apply(event)
 
     services = deployments.fleet.services()
-    wanted = revisions.wanted_revisions(data, services)
-    arns = {name: executor.revision(revision) for name, revision in wanted.items()}
+    target_revisions = revisions.wanted_revisions(data, services)
+    arns = {name: executor.revision(revision) for name, revision in target_revisions.items()}
     applied = record_request(deployments, data)
     if applied.refusal or not applied.state.record:
         raise DeploymentActive(applied.refusal)
@@ -142,12 +161,12 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     ):
         applied = deployments.apply(_update_services(deployments, data, services, planned))
 
-    if not (record := applied.state.record) or record.id != own:
+    if not (record := applied.state.record) or record.id != deployment_id:
         raise DeploymentActive("a later deployment superseded this one")
     watched = cast(NamedAlarms, executor.ports.alarms).names
     ignored = [name for name in watched if name in record.ignored_alarms_and_tasks]
     return {
-        "id": own,
+        "id": deployment_id,
         **({"ignoredAlarms": ignored} if data.request.ignore_firing_alarms else {}),
         "adopted": is_retry,
         "scalingSuspended": False,

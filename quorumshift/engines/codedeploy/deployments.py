@@ -61,7 +61,7 @@ _ALREADY_ENDED_ERRORS = frozenset(
 
 
 class DeploymentFinder:
-    """Finds deployments by their *mark*, which our executions add to a deployment's description.
+    """Finds deployments by their *metadata*, which our executions add to a deployment's description.
 
     Lists deployments as CodeDeploy describes them (``deploymentInfo``).
     """
@@ -75,7 +75,7 @@ class DeploymentFinder:
         return self._list_deployments(includeOnlyStatuses=list(ACTIVE))
 
     def list_succeeded_or_stopped(self) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
-        """List quorumshift's successful and stopped deployments, each with its mark."""
+        """List quorumshift's successful and stopped deployments, each with its metadata."""
         return _filter_ours(self._list_deployments(includeOnlyStatuses=["Succeeded", "Stopped"]))
 
     def list_ours(self, since: str) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
@@ -84,7 +84,7 @@ class DeploymentFinder:
         return _filter_ours(self._list_deployments(createTimeRange={"start": since}))
 
     def find(self, execution: str, since: str) -> str | None:
-        """Return the ID of the deployment started after ``since`` whose mark names ``execution``,
+        """Return the ID of the deployment started after ``since`` whose metadata names ``execution``,
         if any."""
         return find_started_by(execution, self._list_deployments(createTimeRange={"start": since}))
 
@@ -103,7 +103,7 @@ class DeploymentFinder:
 
 
 def find_started_by(execution: str, deployments: Iterable[dict[str, Any]]) -> str | None:
-    """Return the ID of the deployment whose description marks it as this execution's, if any."""
+    """Return the ID of the deployment whose description identifies it as this execution's, if any."""
     for deployment in deployments:
         metadata = parse_metadata(deployment.get("description"))
         if metadata is not None and metadata.execution == execution:
@@ -114,7 +114,7 @@ def find_started_by(execution: str, deployments: Iterable[dict[str, Any]]) -> st
 def _filter_ours(
     deployments: Iterable[dict[str, Any]],
 ) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
-    """Yield each deployment whose description has quorumshift's mark, with that mark. Skip the
+    """Yield each deployment whose description has quorumshift's metadata, with that metadata. Skip the
     rollbacks that CodeDeploy started."""
     for deployment in deployments:
         metadata = parse_metadata(deployment.get("description"))
@@ -156,7 +156,7 @@ class CodeDeployDeployments:
         """Read the deployment's status and options in one call, without its stages or traffic
         weights.
 
-        The request's options come from the mark that quorumshift appends to the description.
+        The request's options come from the metadata that quorumshift appends to the description.
         """
         try:
             info = self._codedeploy.get_deployment(deploymentId=deployment)["deploymentInfo"]

@@ -287,7 +287,7 @@ class ServiceDeployments:
         return None
 
     def _list_ours_since(self, since: str) -> Iterator[tuple[dict[str, Any], Any]]:
-        """List the deployments that quorumshift started after ``since`` with their marks, newest
+        """List the deployments that quorumshift started after ``since`` with their metadata, newest
         first."""
         return self._reader.list_ours(createdAt={"after": since})
 

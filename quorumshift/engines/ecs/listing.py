@@ -88,9 +88,9 @@ class ListedDeployments:
             yield from (by_arn[arn] for arn in batch if arn in by_arn)
 
     def list_ours(self, **filters: Any) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
-        """Lazily yield the deployments that quorumshift started, with their marks, newest first.
+        """Lazily yield the deployments that quorumshift started, with their metadata, newest first.
 
-        Another tool's deployment inherits the service's mark, so only the oldest one with each mark
+        Another tool's deployment inherits the service's metadata, so only the oldest one with given metadata
         is ours.
         """
         candidate: tuple[dict[str, Any], DeploymentMetadata] | None = None
@@ -101,7 +101,7 @@ class ListedDeployments:
                 continue
             if candidate is not None and candidate[1] != metadata:
                 yield candidate
-            candidate = details, metadata  # of those with the same mark the oldest is ours
+            candidate = details, metadata  # of those with the same metadata the oldest is ours
         if candidate is not None:
             yield candidate
 
@@ -124,7 +124,7 @@ class ListedDeployments:
         return str(details[DESCRIPTION_KEY]) if abs(age) <= MAX_MARK_AGE_SECONDS else ""
 
     def mark(self, details: Mapping[str, Any]) -> DeploymentMetadata | None:
-        """Return the mark that identifies the deployment's execution and options, or ``None`` if it
+        """Return the metadata that identifies the deployment's execution and options, or ``None`` if it
         isn't ours."""
         return parse_metadata(self.read_description(details))
 

@@ -1,4 +1,4 @@
-"""Protects the stored service settings (see ``model.setups``) from the 0.4.0 CLI.
+"""Protects the stored service settings (see ``model.service_settings``) from the 0.4.0 CLI.
 
 When that CLI rewrites the ``state`` item, it drops ``setups`` and each version's ``setup``. The
 guard could then neither detect nor undo a network change. So the store keeps a backup in a separate

@@ -76,7 +76,8 @@ _NAMES_FAILED_NODES = (Event.ROLLING_BACK, Event.ROLLED_BACK, Event.HELD)
 
 
 def sender_of(settings: Settings, observation: Observation | None = None) -> GuardSender:
-    """Return the guard as the sender of a message about this observation."""
+    """Build a notification's sender, with the cluster's health and node names if it was
+    observed."""
     region = "".join(settings.deploy.split(":")[3:4])
     sender = GuardSender(settings.dashboard or settings.service, settings.cluster, region)
     sender = replace(sender, only_observes=bool(settings.observe_only))
@@ -97,10 +98,11 @@ class GuardMessages(Messages):
         return "the first node is replaced" if pause is TRAFFIC else "the other nodes are replaced"
 
     def started(self, state: DeployState) -> Notification:
+        """Report that a deployment has started. A rollback offers only the command to watch it."""
         commands = self._while_it_runs(state)
         offered = commands[:1] if state.deployment.restores else commands
         return self._compose(
-            Headline(Event.STARTED, "started"), state, _what_has_started(state), offered
+            Headline(Event.STARTED, "started"), state, _describe_start(state), offered
         )
 
     def waits(
@@ -112,8 +114,8 @@ class GuardMessages(Messages):
             commands = answers_to(
                 deployment, pause, self.after_approval(pause), "stop the deployment"
             )
-        about = DeployState(deployment=DeploymentRef(deployment))
-        return self._compose(headline, about, f"Deployment {deployment}: {text}", commands)
+        state = DeployState(deployment=DeploymentRef(deployment))
+        return self._compose(headline, state, f"Deployment {deployment}: {text}", commands)
 
     def unlocked(self, unlock: Unlock) -> Notification:
         """Report that the operator has overruled the guard."""
@@ -148,7 +150,7 @@ class GuardMessages(Messages):
         return messages._compose(headline, DeployState(), text, (STATUS,))
 
     def over(self, action: ResolveAlert) -> Notification:
-        """Report that a trouble has ended."""
+        """Report that an alert is resolved."""
         title = action.kind.all_clear
         if self.service.only_observes:
             title = action.kind.all_clear_if_observing or title
@@ -162,21 +164,24 @@ class GuardMessages(Messages):
         return self._compose(headline, DeployState(), text, (STATUS,))
 
     def still_held(self, text: str) -> Notification:
-        """Remind of a hold."""
+        """Remind the operator that a deployment is still held."""
         headline = Headline(Event.HELD, "still held")
         return self._compose(headline, DeployState(), text, (STATUS,))
 
-    def held(self, state: DeployState, now: str, ways: str) -> Outcome:
-        """Report a deployment that is left unfinished. ``now``: the state of the services.
-        ``ways``: how the hold ends."""
+    def held(self, state: DeployState, service_status: str, hold_options: str) -> Outcome:
+        """Report a held deployment, with the services' status and the options for ending the
+        hold."""
         failure = caught(state.error or CaughtError())
-        advice = f"{failure.advice} {ways[0].upper()}{ways[1:]}".lstrip()
-        failure = Failure(failure.code, self._with_earlier_cause(failure, state), now, advice)
+        advice = f"{failure.advice} {hold_options[0].upper()}{hold_options[1:]}".lstrip()
+        failure = Failure(
+            failure.code, self._with_earlier_cause(failure, state), service_status, advice
+        )
         commands = (STATUS, for_execution(state, "report", "what happened to each node"))
         return self._outcome(Headline(Event.HELD, "held"), state, failure, commands)
 
     @staticmethod
     def has_something_to_undo(state: DeployState) -> bool:
+        """Return whether the deployment changes the revision, and isn't a restart or a rollback."""
         request = state.known_request
         changes = state.revision.old != state.revision.new and not (request and request.restart)
         return changes and not state.restores
@@ -198,29 +203,35 @@ class GuardMessages(Messages):
     def _what_is_left(
         self, state: DeployState, another: str, *, replaced: bool
     ) -> tuple[Headline, str]:
-        """Return the headline and the text for the end of a deployment that was stopped."""
-        now = self._result(state, revision_names(state)[0])
+        """Return the final headline and text for a stopped deployment.
+
+        ``another`` identifies a later deployment, if any. ``replaced`` means that this deployment
+        was superseded instead of rolled back.
+        """
+        summary = self._result(state, revision_names(state)[0])
         if not another:
-            return REPLACED_HEADLINE if replaced else ROLLED_BACK_HEADLINE, now
-        return _SUPERSEDED, now if replaced else self._superseded(state, another)
+            return REPLACED_HEADLINE if replaced else ROLLED_BACK_HEADLINE, summary
+        return _SUPERSEDED, summary if replaced else self._superseded(state, another)
 
     def _result(self, state: DeployState, expected: str) -> str:
-        """Say what runs now, and which services a tool has left out."""
-        now = (
+        """Describe what's running now, and which services the user's deployment tool hasn't
+        updated."""
+        summary = (
             f"{state.outcome.serving or 'Could not list the running tasks'}. The voters remain "
             "locked."
         )
         if names := state.outcome.left_out:
-            now += (
+            summary += (
                 f" Your deployment tool has not updated {and_list(names)} yet, and the guard will "
                 "not do it for you. If that is not intended, deploy again."
             )
-        return now
+        return summary
 
     def _superseded(self, state: DeployState, another: str) -> str:
         return f"A later deployment has taken over. {self._result(state, '')}"
 
     def _with_earlier_cause(self, failure: Failure, state: DeployState) -> str:
+        """Return the failure's cause, adding the last poll's cause unless it's already included."""
         if state.observation.assessment.cause in failure.cause:
             return failure.cause
         return super()._with_earlier_cause(failure, state)
@@ -233,15 +244,19 @@ class GuardMessages(Messages):
         commands: Iterable[Command],
         error: str = "",
     ) -> Notification:
-        """Build a notification, with the nodes' names."""
+        """Build a notification with the cluster's latest health and the nodes' names.
+
+        With an ``error`` code, the text opens with the failure, and the headline may name the
+        failed nodes.
+        """
         lead = ""
         if error and headline != _STOPPING:
             lead = notice.rollback_lead(headline, state, version_names(state), error)
         if error and not lead:
             text = f"{headline.title.capitalize()} ({error}): {text}"
-        sender = self.service.seeing(*_last_verdict(state.data))
-        sender = replace(sender, names=sender.names or _polled_names(state.data))
-        failed = _failed_nodes(state.data)
+        sender = self.service.seeing(*_get_latest_health(state.data))
+        sender = replace(sender, names=sender.names or _get_node_names(state.data))
+        failed = _list_failed_nodes(state.data)
         if error and failed and headline.event in _NAMES_FAILED_NODES:
             headline = replace(headline, title=f"{headline.title}: {and_list(failed)} failed")
         if state.observation.checks is not None:
@@ -286,52 +301,55 @@ def word(action: Notify, settings: Settings, observation: Observation | None) ->
     raise TypeError(f"unknown notification type: {type(action).__name__}")
 
 
-def left_text(left: Left, record: DeploymentRecord | None) -> str:
+def left_text(end_state: Left, record: DeploymentRecord | None) -> str:
     """Say how a failed execution has left the services."""
-    if left is Left.UNTOUCHED:
+    if end_state is Left.UNTOUCHED:
         return "Nothing was changed"
-    if left is Left.HELD:
+    if end_state is Left.HELD:
         return (
             "The deployment is held, so no more nodes will be replaced and the voters remain locked"
         )
-    if left is Left.LOCKED or record is None:
+    if end_state is Left.LOCKED or record is None:
         return "The voters remain locked"
-    if left is Left.ROLLING_BACK:
+    if end_state is Left.ROLLING_BACK:
         return f"Deployment {record.id} is rolling back, tracked by another execution"
     return f"Deployment {record.id} has ended ({record.deployment().progress.value})"
 
 
 def nodes_text(state: DeployState, services: Services) -> str:
-    """Say how the nodes were at the last poll, and what runs. The error of a rollback has its own,
-    later account of their health."""
+    """Describe the nodes' health at the last poll, and the running versions.
+
+    After a stop, the health is omitted, because a rollback's error has a more recent account.
+    """
     poll = last_poll(state)
     health = "" if "stop" in state.data else str(poll.get("health") or "")
     return f"{health} {what_runs(state, services, poll.get('healthy'))}"
 
 
 def what_runs(state: DeployState, services: Services, healthy: Collection[str] | None) -> str:
-    """Say which versions serve at the end of an execution, and which revisions are ours."""
+    """Describe the versions that are serving when an execution ends, the revisions that quorumshift
+    copied, and anything that a rollback left out."""
     copies = {*state.revision.copies}
-    left = ""
+    unrestored_note = ""
     if cache := last_cache(state.data):
         record = cache.record
-        sent = (
+        restored_from_copy = (
             name
             for name in record.rollback_deployments
             if record.before.get(name) != record.good(name).revision
         )
-        copies |= {record.before[name] for name in sent}
-        left = _not_restored_text(record)
+        copies |= {record.before[name] for name in restored_from_copy}
+        unrestored_note = _describe_unrestored_settings(record)
     sentences = (
         running_text(services, healthy),
         copies_text(services, copies),
-        left,
-        _left_alone_text(state, services),
+        unrestored_note,
+        _describe_skipped_services(state, services),
     )
     return ". ".join(filter(None, sentences))
 
 
-def _left_alone_text(state: DeployState, services: Services) -> str:
+def _describe_skipped_services(state: DeployState, services: Services) -> str:
     """List the services that a requested rollback doesn't deploy."""
     deployed = state.revision.setups
     names = [service.name for service in services if deployed and service.name not in deployed]
@@ -340,7 +358,7 @@ def _left_alone_text(state: DeployState, services: Services) -> str:
     return f"This rollback skipped {and_list(names)}, which the last deployment did not change"
 
 
-def _not_restored_text(record: DeploymentRecord) -> str:
+def _describe_unrestored_settings(record: DeploymentRecord) -> str:
     """List the service settings that a rollback had to leave as they were."""
     settings = [f"{and_list(names)} in {service}" for service, names in record.not_restored.items()]
     if not settings:
@@ -351,9 +369,9 @@ def _not_restored_text(record: DeploymentRecord) -> str:
     )
 
 
-def _last_verdict(data: Mapping[str, Any]) -> tuple[Mapping[str, Any], str]:
-    """Return the evidence of an execution's latest verdict on the cluster, and its poll's
-    sentences."""
+def _get_latest_health(data: Mapping[str, Any]) -> tuple[Mapping[str, Any], str]:
+    """Return the evidence from an execution's latest cluster check, and the health summary if that
+    check was a poll."""
     if final := get_mapping(get_mapping(get_mapping(data, "outcome"), "cluster"), "evidence"):
         return final, ""
     poll = get_mapping(get_mapping(data, "rollback"), "poll") or get_mapping(data, "observation")
@@ -361,8 +379,9 @@ def _last_verdict(data: Mapping[str, Any]) -> tuple[Mapping[str, Any], str]:
     return get_mapping(verdict, "evidence"), str(poll.get("health") or "")
 
 
-def _polled_names(data: Mapping[str, Any]) -> dict[str, str]:
-    """Address → name, as the last poll has them. A rollback gives the nodes other addresses."""
+def _get_node_names(data: Mapping[str, Any]) -> dict[str, str]:
+    """Map addresses to node names from the last poll. Empty after a rollback, which changes
+    addresses."""
     labels = (
         {}
         if get_mapping(data, "rollback")
@@ -371,41 +390,41 @@ def _polled_names(data: Mapping[str, Any]) -> dict[str, str]:
     return {address: str(get_mapping(labels, address).get("name") or address) for address in labels}
 
 
-def _failed_nodes(data: Mapping[str, Any]) -> list[str]:
+def _list_failed_nodes(data: Mapping[str, Any]) -> list[str]:
     """Return the nodes whose new tasks are why the deployment has ended."""
     return [str(node) for node in get_mapping(data, "observation").get("blamed") or ()]
 
 
-def _what_has_started(state: DeployState) -> str:
+def _describe_start(state: DeployState) -> str:
     """Say what a deployment is going to do, and what happens if it fails."""
     deployment = state.deployment
     request = state.known_request
-    how = "is tracking an ECS rollout" if request and request.follow else "has started"
+    activity = "is tracking an ECS rollout" if request and request.follow else "has started"
     if deployment.restores:
-        how = "is rolling back an unfinished deployment"
+        activity = "is rolling back an unfinished deployment"
     where = f" in {and_list(deployment.services)}" if deployment.services else ""
-    bakes = ""
+    bake_note = ""
     if deployment.bake_seconds:
-        bakes = (
+        bake_note = (
             f" The first new node must stay healthy for {deployment.bake_seconds} s before the "
             "next is replaced."
         )
-    then = "held with all voters locked" if deployment.held_if_bad else "rolled back"
+    on_failure = "held with all voters locked" if deployment.held_if_bad else "rolled back"
     if request and request.restart:
-        then = "stopped and the old tasks will keep running"
+        on_failure = "stopped and the old tasks will keep running"
     text = (
-        f"Deployment {deployment.id} {how}{where}. The guard will replace one node at a time, "
-        f"when it is safe to do so.{bakes} If a replacement fails, the deployment will be {then}."
+        f"Deployment {deployment.id} {activity}{where}. The guard will replace one node at a time, "
+        f"when it is safe to do so.{bake_note} If a replacement fails, the deployment will be {on_failure}."
     )
     if deployment.paused_by:
         text += (
             f" This deployment is still paused by {deployment.paused_by}, so no node will be "
             "replaced until you run `quorumshift resume`."
         )
-    final = " You cannot roll back after the last old voter has left the cluster."
+    irreversible_note = " You cannot roll back after the last old voter has left the cluster."
     if deployment.converts:
         return (
             f"{text} This change is irreversible, so once a new node has started, a failed "
             "deployment will be held instead."
         )
-    return text + final if state.irreversible else text
+    return text + irreversible_note if state.irreversible else text

@@ -15,11 +15,15 @@ from quorumshift.domain.text import and_list
 from quorumshift.guard.model.payload_compaction import last_cache
 from quorumshift.guard.model.versions import Image, Version, differ
 
-_MOST_LISTED = 3
+_MAX_LISTED_IMAGES = 3
 
 
 def version_names(state: DeployState) -> VersionNames:
-    """Name the images that changed. Releases up to 0.3.0 stored only revisions."""
+    """Name a deployment's old and new versions by the images that changed.
+
+    If none did, the new version is called a configuration change or a redeployment. Revisions are
+    the fallback, because releases up to 0.3.0 stored no images.
+    """
     try:
         cache = last_cache(state.data)
     except (AttributeError, KeyError, TypeError, ValueError):  # truncated, or an unknown format
@@ -28,15 +32,15 @@ def version_names(state: DeployState) -> VersionNames:
         return revisions_of(state)
     record = cache.record
     changes = (
-        _changed_image(record.good(name), new) for name, new in record.target_versions.items()
+        _find_changed_image(record.good(name), new) for name, new in record.target_versions.items()
     )
     if pairs := [pair for pair in changes if pair]:
-        old, new = map(_listed, zip(*pairs, strict=True))
+        old, new = map(_format_image_list, zip(*pairs, strict=True))
         if new == short_image(state.revision.image) and requested_image(state) != old:
             new = requested_image(state)
     else:
         images = (image for version in record.versions.values() for image in version.images[:1])
-        old = _listed(short_image(image.name) for image in images)
+        old = _format_image_list(short_image(image.name) for image in images)
         is_edited = differ(record.target_versions, record.versions)
         new = "a configuration change" if is_edited else "a redeployment"
     if record.not_restored:
@@ -47,16 +51,16 @@ def version_names(state: DeployState) -> VersionNames:
     return VersionNames(old, new) if pairs or is_known else VersionNames(old)
 
 
-def _changed_image(good: Version, tried: Version) -> tuple[str, str] | None:
+def _find_changed_image(good: Version, target: Version) -> tuple[str, str] | None:
     """Return the old and new image names of the first container whose image changed."""
-    before = {image.container: image for image in good.images}
-    for new in tried.images:
-        if (old := before.get(new.container)) and old.differs(new):
-            return _name(old, new), _name(new, old)
+    old_images = {image.container: image for image in good.images}
+    for new in target.images:
+        if (old := old_images.get(new.container)) and old.differs(new):
+            return _shorten_image_name(old, new), _shorten_image_name(new, old)
     return None
 
 
-def _name(image: Image, other: Image) -> str:
+def _shorten_image_name(image: Image, other: Image) -> str:
     """Return the shortest name that distinguishes an image from the other one."""
     if image.name == other.name:  # the tag has moved
         return short_image(f"{image.name}@{image.digest}")
@@ -64,6 +68,8 @@ def _name(image: Image, other: Image) -> str:
     return image.name if name == short_image(other.name) else name
 
 
-def _listed(names: Iterable[str]) -> str:
+def _format_image_list(names: Iterable[str]) -> str:
     distinct = sorted(set(names))
-    return and_list(distinct if len(distinct) <= _MOST_LISTED else [distinct[0], "other images"])
+    return and_list(
+        distinct if len(distinct) <= _MAX_LISTED_IMAGES else [distinct[0], "other images"]
+    )
