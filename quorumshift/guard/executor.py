@@ -208,11 +208,11 @@ class Executor:
         return None
 
     def _claim_turn(self, claim: ClaimTurn) -> bool:
-        """Try to claim a turn among concurrent invocations, and return whether this one got it.
+        """Claim the observation at ``claim.at`` for this reconciler, and return whether it won.
 
-        The journal holds the last claim's time and a random token. The claim fails if that time is
-        after ``claim.after``. The token identifies our own claim when the SDK retries a write whose
-        reply was lost, and the retry's condition fails.
+        The claim fails if another reconciler will observe later than ``claim.after``. The journal
+        holds that time and a random token. The token identifies our own claim when the SDK retries
+        a write whose reply was lost, and the retry's condition fails.
         """
         own_claim = (claim.at, float(secrets.randbits(48)))
         reads = []

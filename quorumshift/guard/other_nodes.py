@@ -77,7 +77,8 @@ class OtherNodes:
         if not missed:
             return []
         return [
-            f"{self._describe_skipped_services([*missed])}: {_format_setting_paths(set().union(*missed.values()))}. To update all "
+            f"{self._describe_skipped_services([*missed])}: "
+            f"{_format_setting_paths(set().union(*missed.values()))}. To update all "
             "nodes, deploy with --every-node (every-node in the GitHub action, everyNode in a "
             f"request). If {self._first} already has the new settings, run `quorumshift rollback` "
             "first"
@@ -92,7 +93,8 @@ class OtherNodes:
         if not (rest and paths):
             return []
         return [
-            f"{and_list(self._others)} will still differ from {self._first} in {_format_setting_paths(paths)}, "
+            f"{and_list(self._others)} will still differ from {self._first} in "
+            f"{_format_setting_paths(paths)}, "
             "because only this deployment's changes are copied. If that is not intended, update "
             "them with your deployment tool"
         ]

@@ -85,8 +85,8 @@ class Registrar:
         self._require_deployable([service], primary_revisions([service]))
         if missing_image := self._deployments.pinner.why_gone({name: service.version}):
             raise DeploymentRefused(
-                f"{missing_image}, so a replacement task could not start. Push the image again, or deploy "
-                "another version"
+                f"{missing_image}, so a replacement task could not start. Push the image again, "
+                "or deploy another version"
             )
         old = service.primary.revision
         new = self._executor.revision(RegisterVersion(service.version))

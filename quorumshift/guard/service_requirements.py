@@ -145,8 +145,8 @@ def _check_host_ports(settings: Settings, service: Json, definition: Json) -> It
         fix = 'set hostPort to match containerPort, or set cluster.membership = "static"'
         yield Finding(
             name,
-            f"port {remapped_ports[0]} maps to a different host port, so new members would be added with "
-            "the wrong port",
+            f"port {remapped_ports[0]} maps to a different host port, so new members would be "
+            "added with the wrong port",
             fix,
         )
         return

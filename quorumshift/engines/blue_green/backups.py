@@ -91,7 +91,7 @@ class DailySnapshots:
         been wiped or restored since. A failed attempt is recorded, and deletes nothing."""
         now, last_backup = self.clock.now(), self.log.read()
         is_due = backups.is_due(last_backup, now)
-        if self.deployments.active():  # it has saved its own snapshot, and may move the leader
+        if self.deployments.active():  # a deployment saves its own, and may move the leader
             if is_due:
                 self.log.write(replace(last_backup, error=last_backup.error or backups.POSTPONED))
             return

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from quorumshift.config.schema import ConfigSource
 
 _HTTPS_KEYS = {"certificate", "host", "plain_http", "grpc"}
-"""A file with one of these keys is not of format 1."""
+"""Keys that configuration format 1 didn't have."""
 
 
 def _validate_configuration(configuration: Configuration, source: ConfigSource) -> None:

@@ -61,9 +61,9 @@ _ALREADY_ENDED_ERRORS = frozenset(
 
 
 class DeploymentFinder:
-    """Finds deployments by their *metadata*, which our executions add to a deployment's description.
+    """Finds deployments by the metadata that our executions add to their descriptions.
 
-    Lists deployments as CodeDeploy describes them (``deploymentInfo``).
+    Deployments are returned in CodeDeploy's ``deploymentInfo`` format.
     """
 
     def __init__(self, codedeploy: Any, application: str, group: str) -> None:
@@ -84,8 +84,7 @@ class DeploymentFinder:
         return _filter_ours(self._list_deployments(createTimeRange={"start": since}))
 
     def find(self, execution: str, since: str) -> str | None:
-        """Return the ID of the deployment started after ``since`` whose metadata names ``execution``,
-        if any."""
+        """Return the ID of the deployment that ``execution`` started after ``since``, if any."""
         return find_started_by(execution, self._list_deployments(createTimeRange={"start": since}))
 
     def describe_all(self, ids: Sequence[str]) -> Iterator[dict[str, Any]]:
@@ -103,7 +102,7 @@ class DeploymentFinder:
 
 
 def find_started_by(execution: str, deployments: Iterable[dict[str, Any]]) -> str | None:
-    """Return the ID of the deployment whose description identifies it as this execution's, if any."""
+    """Return the ID of the deployment whose metadata names this execution, if any."""
     for deployment in deployments:
         metadata = parse_metadata(deployment.get("description"))
         if metadata is not None and metadata.execution == execution:
@@ -114,8 +113,7 @@ def find_started_by(execution: str, deployments: Iterable[dict[str, Any]]) -> st
 def _filter_ours(
     deployments: Iterable[dict[str, Any]],
 ) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
-    """Yield each deployment whose description has quorumshift's metadata, with that metadata. Skip the
-    rollbacks that CodeDeploy started."""
+    """Yield quorumshift's deployments with their metadata, skipping CodeDeploy's rollbacks."""
     for deployment in deployments:
         metadata = parse_metadata(deployment.get("description"))
         if metadata and not (deployment.get("rollbackInfo") or {}).get(

@@ -301,10 +301,10 @@ def _check_adopted_group(
         checks.require(
             needed_minutes < deployment.deadline_minutes,
             "waits",
-            f"the wait times and traffic shifting take {needed_minutes} min, and the deployment timeout "
-            f"is {deployment.deadline_minutes} min",
-            f"raise deployment.deadline_minutes above {needed_minutes}, or every deployment will time out "
-            "and roll back",
+            f"the wait times and traffic shifting take {needed_minutes} min, and the "
+            f"deployment timeout is {deployment.deadline_minutes} min",
+            f"raise deployment.deadline_minutes above {needed_minutes}, or every deployment will "
+            "time out and roll back",
         )
     not_created = expected.names.alarms if pending.deployment else ()
     existing = tuple(name for name in group.alarms if name not in not_created)

@@ -90,8 +90,9 @@ class CodeDeployStarter:
             if aws_error_code(error) == "DeploymentLimitExceededException":
                 return self._adopt_after_refusal(error, mark.execution, since)
             raise DeploymentRefused(
-                f"CodeDeploy could not start a deployment of {self._group_name}: {aws_error_message(error)} "
-                f"({aws_error_code(error)}). Run `quorumshift doctor` to check the deployment group"
+                f"CodeDeploy could not start a deployment of {self._group_name}: "
+                f"{aws_error_message(error)} ({aws_error_code(error)}). "
+                "Run `quorumshift doctor` to check the deployment group"
             ) from error
         return StartedDeployment(str(response["deploymentId"]), adopted=False)
 
@@ -144,8 +145,8 @@ class CodeDeployStarter:
             return StartedDeployment(own_id, adopted=True)
         raise Transient(
             f"CodeDeploy reports that a deployment of {self._group_name} is in progress, but does "
-            f"not list one ({aws_error_message(error)}). If this persists, check the account's deployment "
-            "limit in Service Quotas"
+            f"not list one ({aws_error_message(error)}). If this persists, check the account's "
+            "deployment limit in Service Quotas"
         ) from error
 
     def _find_own_or_refuse(

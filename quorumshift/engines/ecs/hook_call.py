@@ -14,7 +14,7 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.strategy import TEST_SHIFT
 
 DESCRIPTION_KEY, STARTED_AT_KEY = "quorumshift", "at"
-"""Keys of ``hookDetails``: what a deployment of ours is for, with our metadata, and when it began."""
+"""Keys of ``hookDetails``: our deployment's description, with its metadata, and its start time."""
 _WAITED_KEY, _SINCE_KEY = "waited", "since"
 
 

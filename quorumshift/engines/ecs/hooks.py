@@ -51,8 +51,8 @@ def _allows_degraded(hook: Hook, call: HookCall) -> bool:
     """Return whether the hook's event shows that the deployment was requested with
     ``allowDegraded``.
 
-    At the first hook, ECS may not show our metadata anywhere else yet. The metadata must be recent, because
-    the service keeps it for later deployments that other tools start.
+    At the first hook, ECS may not show our metadata anywhere else yet. The metadata must be
+    recent, because the service keeps it for later deployments that other tools start.
     """
     metadata = parse_metadata(str(call.request_details.get(DESCRIPTION_KEY, "")))
     if metadata is None or not metadata.allows_degraded:

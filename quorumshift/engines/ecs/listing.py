@@ -90,8 +90,8 @@ class ListedDeployments:
     def list_ours(self, **filters: Any) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
         """Lazily yield the deployments that quorumshift started, with their metadata, newest first.
 
-        Another tool's deployment inherits the service's metadata, so only the oldest one with given metadata
-        is ours.
+        Another tool's deployment inherits the service's metadata, so only the oldest deployment
+        with the same metadata is ours.
         """
         candidate: tuple[dict[str, Any], DeploymentMetadata] | None = None
         for details in self.describe_all(
@@ -124,8 +124,7 @@ class ListedDeployments:
         return str(details[DESCRIPTION_KEY]) if abs(age) <= MAX_MARK_AGE_SECONDS else ""
 
     def mark(self, details: Mapping[str, Any]) -> DeploymentMetadata | None:
-        """Return the metadata that identifies the deployment's execution and options, or ``None`` if it
-        isn't ours."""
+        """Return the deployment's execution and options, or ``None`` if we didn't start it."""
         return parse_metadata(self.read_description(details))
 
     @functools.cached_property

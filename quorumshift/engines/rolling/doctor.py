@@ -39,7 +39,7 @@ from quorumshift.guard.service_requirements import (
     safer_percentages,
 )
 
-_RETIREMENT_WAIT_SETTING = "fargateTaskRetirementWaitPeriod"
+_WAIT_SETTING = "fargateTaskRetirementWaitPeriod"
 
 
 class RollingNeeds(EngineNeeds):
@@ -53,7 +53,7 @@ class RollingNeeds(EngineNeeds):
         check_healthy(checks, cluster, expected.dialect, expected.raft.policy)
 
     def in_place(self, expected: Expected) -> bool:
-        """Return whether the guard is being added to an existing service."""
+        """Return whether we only guard the service, while its owner continues to deploy it."""
         return expected.adopt.service
 
     def tried_ports(self, expected: Expected) -> set[int]:
@@ -159,7 +159,7 @@ def read_retirement_wait(aws: Aws) -> str | None:
     settings = paginate(
         aws("ecs").list_account_settings,
         "settings",
-        name=_RETIREMENT_WAIT_SETTING,
+        name=_WAIT_SETTING,
         effectiveSettings=True,
     )
     return next((str(setting["value"]) for setting in settings), None)
@@ -188,8 +188,8 @@ def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingSt
     else:
         message = f"AWS retires tasks {wait.value} days after sending a notice"
         if wait.value == "0":
-            fix = f"set the {_RETIREMENT_WAIT_SETTING} account setting to 7. This doesn't restart any tasks"
-            checks.fail(name, message, fix, account_setting(_RETIREMENT_WAIT_SETTING, "7"))
+            fix = f"set the {_WAIT_SETTING} account setting to 7. This doesn't restart any tasks"
+            checks.fail(name, message, fix, account_setting(_WAIT_SETTING, "7"))
         else:
             checks.ok(name, message)
 
@@ -251,8 +251,8 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
                 container.image for container in definition.containers if container.ports
             )
             problem = (
-                f"the port mappings for {images} ({numbers(sorted(mapped_ports)[:10])}) don't include "
-                f"{kind} port {port}"
+                f"the port mappings for {images} ({numbers(sorted(mapped_ports)[:10])}) don't "
+                f"include {kind} port {port}"
             )
             if definition.described.get("networkMode") == "host":  # which needs no mapping
                 checks.warn("server", problem, f"if the server isn't listening on that port, {fix}")

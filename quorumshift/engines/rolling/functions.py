@@ -182,7 +182,7 @@ def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
             if "ecs:ListTasks" in role.actions and "RegisterTaskDefinition" not in role.functions:
                 for name in role.functions:
                     extra[name] += (READ_INSTANCES, "ec2:DescribeInstances")
-    if configuration.adopt.vpc:  # its routes are not ours
+    if configuration.adopt.vpc:  # we don't control its routes, so test the connection
         extra[RELEASE_LOCKS] = (ASK_OBSERVE,)
     if configuration.raft.snapshot_daily:
         extra[SAVE_SNAPSHOT] += (WRITE_STATE,)
@@ -190,7 +190,7 @@ def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
         for name in ("CreateDeployment", "PollDeployment", "NotifyFailed"):
             extra[name] += ("cloudwatch:DescribeAlarms",)
     if configuration.membership == MANAGED and not configuration.cluster.services:
-        extra[KEEP] += ("ecs:StopTask", *RESUME_SCALING)  # it ends what `replace` has left
+        extra[KEEP] += ("ecs:StopTask", *RESUME_SCALING)  # to finish an interrupted `replace`
         extra[REPAIR] += ("ecs:StopTask",)  # `replace` of a leader that cannot hand over
     if configuration.membership == MANAGED:  # a rollback may make a hung task current again
         for name in ("PollDeployment", "PollRollback"):

@@ -12,8 +12,8 @@ A *journal* is an item that holds a bounded list of values, newest first. An ite
 its writes, and is 0 if it doesn't exist. ``put(over=serial)`` writes only if that is unchanged.
 
 Anything that an operator may want to read later is also written to the evidence log, if that's
-available. The commands of releases up to 0.3.0 read it there. A guard of such a release has no table;
-see ``older_store``.
+available. The commands of releases up to 0.3.0 read it there. A guard of such a release has no
+table; see ``older_store``.
 
 The log is only the audit trail: it shows a line late, and AWS pages it by time, so an old line
 takes hundreds of calls.

@@ -414,7 +414,8 @@ def _describe_start(state: DeployState) -> str:
         on_failure = "stopped and the old tasks will keep running"
     text = (
         f"Deployment {deployment.id} {activity}{where}. The guard will replace one node at a time, "
-        f"when it is safe to do so.{bake_note} If a replacement fails, the deployment will be {on_failure}."
+        f"when it is safe to do so.{bake_note} If a replacement fails, the deployment will be "
+        f"{on_failure}."
     )
     if deployment.paused_by:
         text += (
