@@ -85,9 +85,11 @@ class FleetReader:
     def hold(self) -> Hold | None:
         """Describe the held deployment and how to end it, or return ``None`` unless a hold has left
         the services partly deployed."""
-        if not (record := self._deployments.newest()) or record.status is not RecordStatus.HELD:
+        record = self._deployments.newest()
+        if not record or record.status is not RecordStatus.HELD:
             return None
-        record = self._deployments.known(services := self._fleet.survey()).record or record
+        services = self._fleet.survey()
+        record = self._deployments.known(services).record or record
         if not record.holds_mixed(services):
             return None
         cause = record.message.rstrip(". ")
@@ -137,7 +139,8 @@ class FleetReader:
         services = self._fleet.services()
         listings = fleet.listings([service.name for service in services])
         _, service_tasks = fleet.tasks(services, deploying=False, read=listings)
-        if not ((record := self._deployments.newest()) and record.is_open):
+        record = self._deployments.newest()
+        if not (record and record.is_open):
             return service_tasks
         services = fleet.with_tasks(services, listings)
         return (self._deployments.known(services).record or record).mark_tasks(
@@ -175,12 +178,8 @@ class FleetReader:
         revisions[services[0].name] = revision
         reasons = deployments.why_unfit(services, revisions, image)
         state = deployments.known(services)
-        if (
-            (record := state.record)
-            and record.converted
-            and record.holds(services)
-            and goes_back(request)
-        ):
+        record = state.record
+        if record and record.converted and record.holds(services) and goes_back(request):
             reason = why_no_way_back(record, deployments.situation(services))
             reasons.append(f"{reason}. Next: {record.explain_hold_options()}")
         if missing_image := deployments.pinner.why_gone(
@@ -238,7 +237,8 @@ class RollingStopper(DeploymentStopper):
         record = self.deployments.newest()
         if record is None or record.id != id_for(execution.id):
             return DeploymentStopper.stop(self, execution)
-        is_held = record.holds(services := self.deployments.fleet.survey())
+        services = self.deployments.fleet.survey()
+        is_held = record.holds(services)
         if record.status is not RecordStatus.RUNNING and not is_held:
             return DeploymentStopper.stop(self, execution)
         if record.rolls_back and not self.deployments.situation(services).has_twins:

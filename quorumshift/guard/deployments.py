@@ -232,7 +232,8 @@ class RollingDeployments:
         for service in services:
             definition = serving = None
             if revisions:
-                definition = self.fleet.definition(revision := revisions[service.name])
+                revision = revisions[service.name]
+                definition = self.fleet.definition(revision)
                 if image and service is services[0]:
                     definition = self.definitions(revision).contents(revision, image)
                 serving = self.fleet.definition(

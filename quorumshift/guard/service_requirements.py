@@ -154,7 +154,8 @@ def _check_host_ports(settings: Settings, service: Json, definition: Json) -> It
     minimum_percent = (service.get("deploymentConfiguration") or {}).get(
         "minimumHealthyPercent", 100
     )
-    if desired and -(-desired * minimum_percent // 100) >= desired:
+    min_running = -(-desired * minimum_percent // 100) if desired else 0  # ECS rounds up
+    if desired and min_running >= desired:
         problem = (
             "each new task needs a free container instance, because ECS is not allowed to stop an "
             "old task first"

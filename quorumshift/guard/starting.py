@@ -152,8 +152,9 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     applied = record_request(deployments, data)
     if applied.refusal or not applied.state.record:
         raise DeploymentActive(applied.refusal)
-    for overrule in () if is_retry else requests.overrules(data):
-        executor.execute(overrule)
+    if not is_retry:
+        for overrule in requests.overrules(data):
+            executor.execute(overrule)
     for name, version in applied.state.record.withdrawn.items():
         arns[name] = executor.revision(RegisterVersion(version))
     if planned := revisions.first_deployments(
@@ -161,7 +162,8 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
     ):
         applied = deployments.apply(_update_services(deployments, data, services, planned))
 
-    if not (record := applied.state.record) or record.id != deployment_id:
+    record = applied.state.record
+    if not record or record.id != deployment_id:
         raise DeploymentActive("a later deployment superseded this one")
     watched = cast(NamedAlarms, executor.ports.alarms).names
     ignored = [name for name in watched if name in record.ignored_alarms_and_tasks]

@@ -146,9 +146,8 @@ class CodeDeploy(BlueGreen):
         else:
             listener = TrafficShifts(*_get_group_arguments(context)).find_listener("test")
         rule_groups = context.settings.rule_groups
-        return ListenerReader(context.client("elbv2"), lambda: listener, rule_groups).read_routings(
-            {}
-        )
+        reader = ListenerReader(context.client("elbv2"), lambda: listener, rule_groups)
+        return reader.read_routings({})
 
     def hook_answers(self, client: Callable[[str], Client]) -> HookAnswers:
         """Build the adapter that sends hook results to CodeDeploy."""

@@ -90,9 +90,8 @@ class DeploymentFinder:
     def describe_all(self, ids: Sequence[str]) -> Iterator[dict[str, Any]]:
         """Yield the ``deploymentInfo`` for each ID, fetching them in batches."""
         for batch in chunks(ids, _BATCH_SIZE):
-            yield from self._codedeploy.batch_get_deployments(deploymentIds=batch)[
-                "deploymentsInfo"
-            ]
+            response = self._codedeploy.batch_get_deployments(deploymentIds=batch)
+            yield from response["deploymentsInfo"]
 
     def _list_deployments(self, **filters: Any) -> Iterator[dict[str, Any]]:
         """List and describe the group's deployments that match these ListDeployments filters."""
@@ -116,9 +115,8 @@ def _filter_ours(
     """Yield quorumshift's deployments with their metadata, skipping CodeDeploy's rollbacks."""
     for deployment in deployments:
         metadata = parse_metadata(deployment.get("description"))
-        if metadata and not (deployment.get("rollbackInfo") or {}).get(
-            "rollbackTriggeringDeploymentId"
-        ):
+        rollback_info = deployment.get("rollbackInfo") or {}
+        if metadata and not rollback_info.get("rollbackTriggeringDeploymentId"):
             yield deployment, metadata
 
 
@@ -242,9 +240,10 @@ class CodeDeployDeployments:
         newest = max(
             self._finder.list_ours(since), key=lambda pair: pair[0]["createTime"], default=None
         )
-        return (
-            OwnDeployment(str(newest[0]["deploymentId"]), newest[1].execution) if newest else None
-        )
+        if newest is None:
+            return None
+        info, metadata = newest
+        return OwnDeployment(str(info["deploymentId"]), metadata.execution)
 
     def _read_target(self, deployment: str) -> dict[str, Any]:
         """Return the deployment's ``ecsTarget``, or an empty dictionary if it has none yet."""

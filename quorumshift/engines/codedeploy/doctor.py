@@ -118,10 +118,8 @@ def _parse_group(group: Mapping[str, Any], added_alarms: list[str] | None) -> De
     """Convert CodeDeploy's ``deploymentGroupInfo`` to the settings that ``doctor`` checks."""
     pairs = (group.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or []
     rollback = group.get("autoRollbackConfiguration") or {}
-    alarms, (ready, termination) = (
-        parse_alarm_configuration(group, added_alarms),
-        get_blue_green_options(group),
-    )
+    alarms = parse_alarm_configuration(group, added_alarms)
+    ready, termination = get_blue_green_options(group)
     manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
     return DeploymentSetup(
         platform=str(group.get("computePlatform") or ""),
@@ -183,12 +181,13 @@ def check_codedeploy(
     adopted = expected.adopt.deployment_group
     conflicting = facts[read_conflicting_group].value
     if conflicting and (pending.deployment or conflicting != (application_name, group_name)):
+        other_application, other_group = conflicting
         checks.fail(
             "deployment group",
-            f"deployment group {conflicting[1]} in application {conflicting[0]} already deploys "
+            f"deployment group {other_group} in application {other_application} already deploys "
             "this service, and CodeDeploy allows only one group per service",
-            f'set adopt.deployment_group = true, names.application = "{conflicting[0]}" and '
-            f'names.deployment_group = "{conflicting[1]}"',
+            f'set adopt.deployment_group = true, names.application = "{other_application}" and '
+            f'names.deployment_group = "{other_group}"',
         )
         checks.skip(
             because("the existing deployment group hasn't been adopted"),

@@ -155,9 +155,7 @@ class TrafficShifts:
 
     def termination_minutes(self) -> int:
         """Return how many minutes the blue tasks keep running after the traffic has shifted."""
-        termination_option = (
-            self._describe_group().get("blueGreenDeploymentConfiguration") or {}
-        ).get("terminateBlueInstancesOnDeploymentSuccess") or {}
+        _, termination_option = get_blue_green_options(self._describe_group())
         return int(termination_option.get("terminationWaitTimeInMinutes") or 0)
 
     def find_listener(self, kind: Literal["production", "test"]) -> str:

@@ -101,7 +101,8 @@ class Ecs(BlueGreen):
         from quorumshift.engines.ecs.listing import build_details_reader
         from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
 
-        settings, takeover = context.settings, None
+        settings = context.settings
+        takeover = None
         if settings.existing:
             takeover = ServiceTakeover(
                 context.client("elbv2"),

@@ -305,8 +305,6 @@ class ServiceAlarms:
         The service's ``enable`` flag is ignored. It only reflects the last deployment, and each of
         ours sets it again.
         """
-        configuration = (self._reader.service().get("deploymentConfiguration") or {}).get(
-            "alarms"
-        ) or {}
-        names = tuple(configuration.get("alarmNames") or ())
+        configuration = self._reader.service().get("deploymentConfiguration") or {}
+        names = tuple((configuration.get("alarms") or {}).get("alarmNames") or ())
         return alarms_of(self._cloudwatch, AlarmConfiguration(names, off=False))

@@ -221,10 +221,8 @@ def _check_hooks(
 ) -> None:
     """Check that the service has all our lifecycle hooks, and that ``adopt.hook_roles`` lists the
     roles of its other hooks."""
-    deployments_add_hooks, required = (
-        expected.configuration.layout.brings_hooks,
-        required_hooks(expected),
-    )
+    deployments_add_hooks = expected.configuration.layout.brings_hooks
+    required = required_hooks(expected)
     missing_stages = {stage for stage, _ in required - setup.hooks}
     if pending.deployment:
         checks.skip(pending.deployment, name)

@@ -214,10 +214,8 @@ class ServiceRevisions:
         details = next(self._reader.describe_all([newest_arn]), None)
         if details is None:
             return ""
-        target, sources = (
-            details["targetServiceRevision"],
-            details.get("sourceServiceRevisions") or (),
-        )
+        target = details["targetServiceRevision"]
+        sources = details.get("sourceServiceRevisions") or ()
         target_id = build_task_set_id(target["arn"])
         if _has_all_traffic(details, running.get(target_id, {})):
             return target_id
@@ -282,11 +280,12 @@ def _build_task_set(
     """Describe a service revision in the format of an ECS task set."""
     desired = int(revision.get("desiredCount") or revision.get("computedDesiredCount") or 0)
     running = int(revision.get("runningCount") or 0)
+    secondary_status = "ACTIVE" if desired else "DRAINING"
     steady = running == desired and not revision.get("pendingCount")
     return {
         **{key: value for key, value in revision.items() if key != "status"},
         "id": task_set_id,
-        "status": "PRIMARY" if task_set_id == serving_id else "ACTIVE" if desired else "DRAINING",
+        "status": "PRIMARY" if task_set_id == serving_id else secondary_status,
         "externalId": get_deployment_id(deployment) if deployment else "",
         "createdAt": revision.get("createdAt") or deployment.get("createdAt"),
         "stabilityStatus": "STEADY_STATE" if steady else "STABILIZING",

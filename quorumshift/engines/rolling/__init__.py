@@ -127,7 +127,8 @@ class Rolling(Engine):
             from quorumshift.guard.commands import state_in_executions
 
             read_fallback_state = cache(lambda why: state_in_executions(executions(), why))
-        settings, fleet = context.settings, cast("Fleet", tasks)
+        settings = context.settings
+        fleet = cast("Fleet", tasks)
         pinner = Pinner(context.client("ecr", _READ_TIMEOUT_SECONDS), definitions)
         store = self.storage(context)
         log = ActionLog(store, OF_COMMANDS if context.executions else OF_FUNCTIONS)

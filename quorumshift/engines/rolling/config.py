@@ -157,9 +157,8 @@ def _check_cluster(configuration: Configuration, source: ConfigSource) -> None:
             f"must list one service per node, but lists {len(services)} while "
             f"service.desired_count is {node_count}",
         )
-    if (
-        names_length := sum(len(configuration.names.cluster + service) for service in services)
-    ) > _MAX_NAMES_LENGTH:
+    names_length = sum(len(configuration.names.cluster + service) for service in services)
+    if names_length > _MAX_NAMES_LENGTH:
         source.refuse(
             "cluster.services",
             "is too long for an EventBridge rule. The names, each prefixed with names.cluster, "

@@ -177,7 +177,9 @@ def read_due(aws: Aws) -> DuePlan | None:
 @check("deployment")
 def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingStacks) -> None:
     """Check that AWS leaves time between announcing a Fargate task's retirement and stopping it."""
-    service, wait, name = facts[read_service].value, facts[read_retirement_wait], "retirement wait"
+    service = facts[read_service].value
+    wait = facts[read_retirement_wait]
+    name = "retirement wait"
     capacity_types = (
         (str(service.described.get("launchType")), *service.providers) if service else ()
     )
@@ -197,7 +199,9 @@ def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingSt
 @check("deployment")
 def check_due(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
     """Check that the voters which AWS is going to stop can be replaced in time."""
-    deployment, due, name = expected.configuration.deployment, facts[read_due], "due nodes"
+    deployment = expected.configuration.deployment
+    due = facts[read_due]
+    name = "due nodes"
     if plan := due.value:
         is_too_late = plan.is_too_late(deployment.node_minutes * 60 + deployment.node_bake_seconds)
         fix = (
@@ -270,11 +274,10 @@ def check_membership(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     if definition is None or configuration.cluster.membership or configuration.membership == STATIC:
         return
     container = definition.running_raft(expected.raft_ports, expected.service.container)
-    if container and (
-        reason := membership.why_static(
-            expected.raft.dialect, container.environment, container.command
-        )
-    ):
+    if not container:
+        return
+    reason = membership.why_static(expected.raft.dialect, container.environment, container.command)
+    if reason:
         checks.fail("membership", reason, membership.FIX)
 
 

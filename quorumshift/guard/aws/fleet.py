@@ -373,9 +373,11 @@ class Fleet:
                 **(changes or {}),
             )
         except ClientError as error:
+            message = aws_error_message(error)
+            advice = _TOO_MANY_ADVICE if TOO_MANY in message else ""
             raise DeploymentRefused(
                 f"ECS rejected the deployment of {revision.rpartition('/')[2]} to service "
-                f"{service}: {aws_error_message(error)}{_TOO_MANY_ADVICE if TOO_MANY in aws_error_message(error) else ''}"
+                f"{service}: {message}{advice}"
             ) from error
         primary = ServiceState(response["service"]).primary
         if primary.revision != revision:

@@ -277,10 +277,10 @@ class StoredJournal(Generic[T]):
         """Put a value first in the journal, removing any duplicate, and log it if that's a
         change."""
         log = self.log
-        if (
-            self.change(lambda current: (value, *(other for other in current if other != value)))
-            and log
-        ):
+        changed = self.change(
+            lambda current: (value, *(other for other in current if other != value))
+        )
+        if changed and log:
             self.store.audit(lambda: log.write(value))
 
     def change(self, transform: Callable[[tuple[T, ...]], tuple[T, ...]]) -> bool:
