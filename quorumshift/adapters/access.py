@@ -1,4 +1,4 @@
-"""How requests to nodes are protected: TLS, and a token."""
+"""Loads and caches the TLS settings and credentials for requests to the nodes."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from typing import Any, NoReturn
 from quorumshift.adapters.connection import PLAIN, Security, accept_patterns, is_pattern
 from quorumshift.domain.errors import MissingResource, Transient
 
-_FRESH_SECONDS = 300.0
+_CACHE_SECONDS = 300.0
 """How long the secret is cached."""
-_AGAIN_SECONDS = 60.0
+_RETRY_SECONDS = 60.0
 """How long the cached secret is kept after a failed read."""
 
 
@@ -42,14 +42,17 @@ class NodeCredentials:
 
     @property
     def logins(self) -> tuple[NodeCredentials, ...]:
-        """These credentials, and then the previous ones if those sign in otherwise."""
+        """The credentials to try: the current ones, then the previous ones if their username,
+        password or token differs."""
         old = self.previous
         login = (old.username, old.password, old.token) if old else ()
         differs = any(login) and login != (self.username, self.password, self.token)
         return (self, old) if old and differs else (self,)
 
 
-_KEYS = tuple(one.name for one in fields(NodeCredentials) if one.name != "previous")
+_KEYS = tuple(
+    attribute.name for attribute in fields(NodeCredentials) if attribute.name != "previous"
+)
 _PAIRS = (("certificate", "key"), ("username", "password"))
 SECRET_CONTENT = f"one or more of the keys {', '.join(_KEYS)}"
 
@@ -57,26 +60,28 @@ SECRET_CONTENT = f"one or more of the keys {', '.join(_KEYS)}"
 def read_credentials(
     values: Mapping[str, Any], refuse: Callable[[str, str], NoReturn]
 ) -> NodeCredentials:
-    """Parse the nodes' secret. ``refuse`` gets the problem and its remedy, never a value."""
-    known = {key: values[key] for key in _KEYS if values.get(key) is not None}
-    for key, value in known.items():
+    """Parse the nodes' secret. If it's invalid, call ``refuse`` with the problem and the fix, which
+    never contain a secret value."""
+    credentials = {key: values[key] for key in _KEYS if values.get(key) is not None}
+    for key, value in credentials.items():
         if not isinstance(value, str):
             refuse(f"has a non-string value for {key}", "put the value in quotes")
-    if not any(known.values()):
+    if not any(credentials.values()):
         refuse("has none of the expected keys", f"add {SECRET_CONTENT}")
     for pair in _PAIRS:
-        there = [key for key in pair if known.get(key)]
-        if len(there) == 1:
-            (lacking,) = set(pair) - set(there)
-            refuse(f"has {there[0]} but no {lacking}", f"add {lacking}, or remove both")
-    return NodeCredentials(**known)
+        present = [key for key in pair if credentials.get(key)]
+        if len(present) == 1:
+            (missing,) = set(pair) - set(present)
+            refuse(f"has {present[0]} but no {missing}", f"add {missing}, or remove both")
+    return NodeCredentials(**credentials)
 
 
 class Access:
     """Caches the credentials for one service's nodes.
 
-    ``known``: the secret's contents. ``security``: built from them; a client that signs in puts the
-    token there.
+    ``known``: the credentials that were last read from the secret.
+    ``security``: the TLS context and token built from them. A client that signs in stores its token
+    here.
     """
 
     def __init__(
@@ -86,8 +91,8 @@ class Access:
         tls: bool = False,
         name: str = "",
     ) -> None:
-        """``credentials``: reads the secret; called every few minutes. ``tls``: whether the nodes
-        speak TLS. ``name``: what their certificates must name; empty: their addresses."""
+        """``credentials`` reads the secret, and is called every few minutes. With ``tls``, the
+        nodes' certificates must match ``name``, or their addresses if ``name`` is empty."""
         self.speaks_tls = tls
         self.known = NodeCredentials()
         self.security = PLAIN
@@ -96,7 +101,7 @@ class Access:
         self._fresh_until = 0.0
 
     def expect_rotation(self) -> None:
-        """Have the next call read the secret again: a deployment may bring a new one."""
+        """Expire the cache, because a deployment may bring a new secret."""
         self._fresh_until = min(self._fresh_until, time.monotonic())
 
     def refresh(self, ahead: float = 0.0) -> None:
@@ -109,15 +114,15 @@ class Access:
         if now + ahead < self._fresh_until:
             return
         try:
-            found = self._read()
+            credentials = self._read()
         except Transient:
             if not self._fresh_until:
                 raise
-            self._fresh_until = now + ahead + _AGAIN_SECONDS
+            self._fresh_until = now + ahead + _RETRY_SECONDS
             return
-        if found != self.known or not self._fresh_until:
+        if credentials != self.known or not self._fresh_until:
             try:
-                tls = context(found) if self.speaks_tls else None
+                tls = context(credentials) if self.speaks_tls else None
             except ssl.SSLError as error:
                 reason = error.reason or str(error)
                 raise MissingResource(
@@ -127,42 +132,44 @@ class Access:
                 ) from None
             if tls and is_pattern(self._name):
                 accept_patterns(tls, self._name)
-            tokens = (f"Bearer {one.token}" if one.token else "" for one in found.logins)
-            self.known, self.security = found, Security(tls, self._name, *tokens)
-        self._fresh_until = time.monotonic() + _FRESH_SECONDS
+            tokens = (
+                f"Bearer {login.token}" if login.token else "" for login in credentials.logins
+            )
+            self.known, self.security = credentials, Security(tls, self._name, *tokens)
+        self._fresh_until = time.monotonic() + _CACHE_SECONDS
 
 
 def context(credentials: NodeCredentials) -> ssl.SSLContext:
     """Build the TLS context, with the client certificate if there is one. Raises
     ``ssl.SSLError`` if the certificates cannot be used."""
-    made = ssl.create_default_context(cadata=_ascii(credentials.ca) or None)
+    tls = ssl.create_default_context(cadata=_replace_non_ascii(credentials.ca) or None)
     if credentials.previous and credentials.previous.ca:
         with contextlib.suppress(ssl.SSLError, ValueError):  # it may be why there is a new version
-            made.load_verify_locations(cadata=_ascii(credentials.previous.ca))
+            tls.load_verify_locations(cadata=_replace_non_ascii(credentials.previous.ca))
     if credentials.certificate:
-        with _in_memory(f"{credentials.certificate}\n{credentials.key}\n") as path:
-            made.load_cert_chain(path, password="")  # or OpenSSL asks for one at the terminal
-    return made
+        with _write_memory_file(f"{credentials.certificate}\n{credentials.key}\n") as path:
+            tls.load_cert_chain(path, password="")  # or OpenSSL asks for one at the terminal
+    return tls
 
 
-def _ascii(bundle: str) -> str:
-    """Python takes only ASCII, and the comments of a bundle may have other letters."""
+def _replace_non_ascii(bundle: str) -> str:
+    """Make a CA bundle ASCII, as Python requires. Its comments may have other characters."""
     return bundle.encode("ascii", "replace").decode()
 
 
 @contextlib.contextmanager
-def _in_memory(text: str) -> Iterator[str]:
+def _write_memory_file(text: str) -> Iterator[str]:
     """Yield the path of an in-memory file: Python reads a key from files only."""
-    file = _memory_file()
+    file = _create_memory_file()
     try:
-        with open(file, "w", encoding="utf-8", closefd=False) as written:
-            written.write(text)
+        with open(file, "w", encoding="utf-8", closefd=False) as writer:
+            writer.write(text)
         yield f"/proc/self/fd/{file}"
     finally:
         os.close(file)
 
 
-def _memory_file() -> int:
+def _create_memory_file() -> int:
     if hasattr(os, "memfd_create"):
         return os.memfd_create("certificate")
     import ctypes  # a Python that was built for an old C library, as conda-forge's is

@@ -10,9 +10,9 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses, TaskStatus
 from quorumshift.domain.serialization import to_json
 
-_SECONDS = 5.0
+_TIMEOUT_SECONDS = 5.0
 _RESTART_SECONDS = 60.0
-_LONGEST_ID = 200
+_MAX_NODE_ID_LENGTH = 200
 
 
 class BootstrapPort:
@@ -22,42 +22,47 @@ class BootstrapPort:
         self._port = port
 
     def statuses(self, addresses: Sequence[str]) -> Statuses:
-        """``POST /member``. An answer that is not valid counts as none."""
-        return dict(zip(addresses, in_parallel(self._status, addresses), strict=True))
+        """Query all tasks in parallel. A task without a valid response has the status ``None``."""
+        return dict(zip(addresses, in_parallel(self._fetch_status, addresses), strict=True))
 
     def send(self, record: BootstrapRecord, addresses: Sequence[str]) -> Sequence[str]:
-        """``POST /bootstrap``."""
+        """Send the bootstrap record to all tasks in parallel, and return a message for each
+        failure."""
         body = {"cluster": record.cluster, "nodes": to_json(record.nodes)}
 
         def refusal(address: str) -> str:
             try:
-                answer = post(address, self._port, "/bootstrap", body, _SECONDS)
+                response = post(address, self._port, "/bootstrap", body, _TIMEOUT_SECONDS)
             except CallFailed as error:
                 return f"{address} did not respond to POST /bootstrap: {error}."
             return (
                 ""
-                if answer.status in SUCCESS
-                else f"{address} rejected the bootstrap request: {answer}."
+                if response.status in SUCCESS
+                else f"{address} rejected the bootstrap request: {response}."
             )
 
         return list(filter(None, in_parallel(refusal, addresses)))
 
-    def _status(self, address: str) -> TaskStatus | None:
+    def _fetch_status(self, address: str) -> TaskStatus | None:
         try:
-            answer = post(address, self._port, "/member", {}, _SECONDS)
+            response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS)
         except CallFailed:
             return None
-        node, data = answer.body.get("node"), answer.body.get("data")
-        fresh = answer.body.get("fresh", not data)
+        node_id, has_data = response.body.get("node"), response.body.get("data")
+        fresh = response.body.get("fresh", not has_data)
         if (
-            answer.status not in SUCCESS
-            or not isinstance(data, bool)
+            response.status not in SUCCESS
+            or not isinstance(has_data, bool)
             or not isinstance(fresh, bool)
         ):
             return None
-        if not isinstance(node, str) or not 0 < len(node) <= _LONGEST_ID or not node.isprintable():
+        if (
+            not isinstance(node_id, str)
+            or not 0 < len(node_id) <= _MAX_NODE_ID_LENGTH
+            or not node_id.isprintable()
+        ):
             return None
-        return TaskStatus(node, data, fresh)
+        return TaskStatus(node_id, has_data, fresh)
 
 
 class RecoveryPort:
@@ -72,25 +77,25 @@ class RecoveryPort:
 
     def _has_data(self, address: str) -> bool | None:
         try:
-            response = post(address, self._port, "/member", {}, _SECONDS)
+            response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS)
         except CallFailed:
             return None
         data = response.body.get("data") if response.status in SUCCESS else None
         return data if isinstance(data, bool) else None
 
     def restart_alone(self, address: str, raft_id: str) -> None:
-        """See ``ports.MemberRestart``."""
-        what = f"Cannot restart {address} as a single-node cluster"
-        self._ask(what, address, "/restart-alone", {"raftId": raft_id}, _RESTART_SECONDS)
+        """Ask the task to restart its member as a single-node cluster, keeping its data."""
+        error_prefix = f"Cannot restart {address} as a single-node cluster"
+        self._ask(error_prefix, address, "/restart-alone", {"raftId": raft_id}, _RESTART_SECONDS)
 
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
-        """See ``ports.MemberRestart``."""
-        what = f"Cannot start {address} from the snapshot"
-        self._ask(what, address, "/restore", Upload(size, pieces), seconds)
+        """Upload a snapshot of ``size`` bytes, from which the task starts a new cluster."""
+        error_prefix = f"Cannot start {address} from the snapshot"
+        self._ask(error_prefix, address, "/restore", Upload(size, pieces), seconds)
 
     def _ask(
         self,
-        what: str,
+        error_prefix: str,
         address: str,
         path: str,
         body: Mapping[str, object] | Upload,
@@ -100,6 +105,8 @@ class RecoveryPort:
         try:
             response = post(address, self._port, path, body, seconds)
         except CallFailed as error:
-            raise Transient(f"{what}: {error}") from None
+            raise Transient(f"{error_prefix}: {error}") from None
         if response.status not in SUCCESS:
-            raise ChangeRefused(f"{what}: the node returned {response}. Check the task's logs.")
+            raise ChangeRefused(
+                f"{error_prefix}: the node returned {response}. Check the task's logs."
+            )

@@ -58,8 +58,8 @@ _PREFIX = struct.Struct(">?I")
 _TYPE_AT, _SETTINGS = 3, b"\x04"
 """The type of a server's first frame, and its offset (RFC 9113, sections 3.4 and 4.1)."""
 _NOT_GRPC = "the server is not using gRPC"
-_STREAM = 1
-_WINDOW = 1 << 22
+_STREAM_ID = 1
+_WINDOW_BYTES = 1 << 22
 """Bytes that may be in flight. With HTTP/2's usual 64 kB, a snapshot would wait for each round
 trip."""
 _SERVING = b"\x08\x01"
@@ -109,11 +109,11 @@ def stream(
     ):
         h2 = H2Connection(H2Configuration(header_encoding="utf-8"))
         h2.initiate_connection()
-        h2.send_headers(_STREAM, list(headers.items()))
-        h2.increment_flow_control_window(_WINDOW)
-        h2.increment_flow_control_window(_WINDOW, _STREAM)
-        h2.send_data(_STREAM, _PREFIX.pack(False, len(request)) + request, end_stream=True)
-        yield from _messages(_body(connection, h2, deadline))
+        h2.send_headers(_STREAM_ID, list(headers.items()))
+        h2.increment_flow_control_window(_WINDOW_BYTES)
+        h2.increment_flow_control_window(_WINDOW_BYTES, _STREAM_ID)
+        h2.send_data(_STREAM_ID, _PREFIX.pack(False, len(request)) + request, end_stream=True)
+        yield from _split_messages(_receive_body(connection, h2, deadline))
 
 
 def call(
@@ -127,43 +127,47 @@ def call(
         return messages[0]
 
 
-def _body(connection: socket.socket, h2: H2Connection, deadline: Deadline) -> Iterator[bytes]:
-    """Yield the response's bytes as they arrive. Raises ``Declined`` at their end."""
+def _receive_body(
+    connection: socket.socket, h2: H2Connection, deadline: Deadline
+) -> Iterator[bytes]:
+    """Yield the response's bytes as they arrive. Raises ``Declined`` if the final status isn't
+    OK."""
     headers: dict[Any, Any] = {}
-    first = b""
+    first_bytes = b""
     while "grpc-status" not in headers:
         connection.settimeout(deadline.timeout())
         connection.sendall(h2.data_to_send())
         if not (received := connection.recv(MOST_BYTES)):
             raise ConnectionError("connection closed without a gRPC response")
         # The first bytes of another protocol may look like the head of a frame that never comes.
-        first += received[: _TYPE_AT + 1 - len(first)]
-        if first[_TYPE_AT:] not in (b"", _SETTINGS):
+        first_bytes += received[: _TYPE_AT + 1 - len(first_bytes)]
+        if first_bytes[_TYPE_AT:] not in (b"", _SETTINGS):
             raise ValueError(_NOT_GRPC)
         try:
-            arrived = h2.receive_data(received)
+            new_events = h2.receive_data(received)
         except H2Error:
             raise ValueError(_NOT_GRPC) from None
-        for event in arrived:
+        for event in new_events:
             if isinstance(event, events.ResponseReceived | events.TrailersReceived):
                 headers.update(event.headers)
                 if headers.get(":status") == "404":  # gRPC's http-grpc-status-mapping.md
                     headers.setdefault("grpc-status", "12")
             elif isinstance(event, events.DataReceived) and "grpc-status" not in headers:
-                h2.acknowledge_received_data(event.flow_controlled_length, _STREAM)
+                h2.acknowledge_received_data(event.flow_controlled_length, _STREAM_ID)
                 yield event.data
             elif (
                 isinstance(event, events.StreamEnded | events.StreamReset)
                 and "grpc-status" not in headers
             ):
                 http = headers.get(":status", "200")
-                seen = "" if http == "200" else f" (HTTP {http})"
-                raise ValueError(f"the response has no gRPC status{seen}")
+                http_note = "" if http == "200" else f" (HTTP {http})"
+                raise ValueError(f"the response has no gRPC status{http_note}")
     if headers["grpc-status"] != "0":
         raise Declined(headers)
 
 
-def _messages(pieces: Iterator[bytes]) -> Iterator[bytes]:
+def _split_messages(pieces: Iterator[bytes]) -> Iterator[bytes]:
+    """Reassemble length-prefixed gRPC messages from the pieces of a response body."""
     buffered = b""
     for piece in pieces:
         buffered += piece
@@ -191,21 +195,24 @@ class GrpcProbe(HttpProbe):
         self._listener = urlsplit(listener).netloc
 
     def get(self, url: str) -> Reply:
-        """Whether the call ends with OK. The standard health check must return ``SERVING``, or be
-        unknown to the server: that response too has come from a task."""
+        """Call the URL's gRPC method, and report whether it succeeds.
+
+        The standard health check must return ``SERVING``. ``UNIMPLEMENTED`` passes too, because it
+        also proves that a task responded.
+        """
         if urlsplit(url).netloc != self._listener:
             return super().get(url)
         host, port, method = split_url(url)
-        security, last = self._security(url), b""
-        standard = method == GRPC_TRIAL_METHOD
+        security, last_message = self._security(url), b""
+        is_health_check = method == GRPC_TRIAL_METHOD
         authority = security.name or self._listener
         try:
             for message in stream(host, port, method, b"", self._timeout, security, authority):
-                last = message
+                last_message = message
         except Declined as error:
-            ok = standard and (error.http, error.code) == ("200", UNIMPLEMENTED)
+            ok = is_health_check and (error.http, error.code) == ("200", UNIMPLEMENTED)
             return Reply(ok, f"gRPC {url}: status {error.code} {str(error)[:80]!r}")
         except CallFailed as error:
             return Reply(False, f"gRPC {url}: {no_answer(error)}")
-        ok = not standard or last == _SERVING
+        ok = not is_health_check or last_message == _SERVING
         return Reply(ok, f"gRPC {url}: {'OK' if ok else 'not SERVING'}")

@@ -34,9 +34,9 @@ from quorumshift.adapters.connection import (
 
 SUCCESS = range(200, 300)
 NO_PAGE, COMMON_NAME = "404 page not found", "CommonName of client"
-"""How Go's plain-text errors begin. No other text is quoted: a stranger may echo our token."""
-_REFUSED = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
-_STRANGER = "is another program listening on this port?"
+"""How Go's plain-text errors begin. No other text is quoted: a server may echo our token."""
+_AUTH_FAILURES = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
+_WRONG_SERVER_HINT = "is another program listening on this port?"
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,20 +126,25 @@ def request(
     reply_seconds: float = math.inf,
     pool: ConnectionPool | None = None,
 ) -> Iterator[http.client.HTTPResponse]:
-    """Send one request, and give the response, whose body is still to be read.
+    """Send a request, and yield the response with its body unread.
 
-    ``seconds`` covers connecting, sending and reading. ``reply_seconds``: the most of them after
-    the request was sent. ``pool``: only for a request that may be sent twice. Raises ``NotSent`` or
-    ``NoReply``, the latter also if the caller cannot read or parse the body. A refusal has changed
-    nothing, so the request is then repeated with ``security.old_token``.
+    ``seconds`` covers connecting, sending and reading. ``connect_seconds`` and ``reply_seconds``
+    further limit the first and last of these. Pass ``pool`` only if the request is safe to send
+    twice.
+
+    A 401 or 403 has changed nothing, so the request is repeated with any ``security.old_token``,
+    unless it's an upload. Raises ``NotSent`` or ``NoReply``, the latter even if it's the caller
+    that fails to read or parse the body.
     """
     deadline = Deadline(seconds)
-    repeats = security.old_token and not isinstance(body, Upload)
-    old = [replace(security, token=security.old_token)] if repeats else []
-    for one in (security, *old):
+    can_retry = security.old_token and not isinstance(body, Upload)
+    fallbacks = [replace(security, token=security.old_token)] if can_retry else []
+    for attempt in (security, *fallbacks):
         limits = _Limits(deadline, connect_seconds, reply_seconds)
-        with _exchange(address, port, path, body, one, method, headers, limits, pool) as response:
-            if response.status not in _REFUSED or not old or one is old[0]:
+        with _request_once(
+            address, port, path, body, attempt, method, headers, limits, pool
+        ) as response:
+            if response.status not in _AUTH_FAILURES or not fallbacks or attempt is fallbacks[0]:
                 yield response
                 return
 
@@ -151,7 +156,7 @@ class _Limits(NamedTuple):
 
 
 @contextlib.contextmanager
-def _exchange(  # those of request
+def _request_once(
     address: str,
     port: int,
     path: str,
@@ -162,38 +167,49 @@ def _exchange(  # those of request
     limits: _Limits,
     pool: ConnectionPool | None,
 ) -> Iterator[http.client.HTTPResponse]:
+    """Make one attempt at :func:`request`, and return the connection to ``pool`` if it's
+    reusable."""
     deadline, connect_seconds, reply_seconds = limits
     seconds = deadline.seconds
     host, port = endpoint(address, port)
-    sent = {**(headers or {}), **({security.header: security.token} if security.token else {})}
+    all_headers = {
+        **(headers or {}),
+        **({security.header: security.token} if security.token else {}),
+    }
     connection = http.client.HTTPConnection("", port)
     connection.host, connection.default_port = host, 443 if security.tls else 80
     idle = pool.take(address) if pool else None
-    connection.sock = opened = idle or connect(host, port, min(seconds, connect_seconds), security)
+    connection.sock = sock = idle or connect(host, port, min(seconds, connect_seconds), security)
     with contextlib.closing(connection), awaiting_reply(port, seconds):
-        opened.settimeout(deadline.timeout())
+        sock.settimeout(deadline.timeout())
         if isinstance(body, Upload):
-            sent |= {"Content-Type": "application/octet-stream", "Content-Length": str(body.size)}
-            connection.request(method, path, _under_deadline(opened, body.pieces, deadline), sent)
+            all_headers |= {
+                "Content-Type": "application/octet-stream",
+                "Content-Length": str(body.size),
+            }
+            connection.request(
+                method, path, _iterate_with_deadline(sock, body.pieces, deadline), all_headers
+            )
         elif body or method == "POST":
-            sent["Content-Type"] = "application/json"
-            connection.request(method, path, json.dumps(body).encode(), sent)
+            all_headers["Content-Type"] = "application/json"
+            connection.request(method, path, json.dumps(body).encode(), all_headers)
         else:
-            connection.request(method, path, headers=sent)
+            connection.request(method, path, headers=all_headers)
         if reply_seconds < deadline.remaining():
             deadline = Deadline(reply_seconds)
-        reader = cast(socket.socket, DeadlineReader(opened, deadline))
+        reader = cast(socket.socket, DeadlineReader(sock, deadline))
         with contextlib.closing(http.client.HTTPResponse(reader, method=method)) as response:
             response.begin()
             yield response
             if pool and response.isclosed() and not response.will_close:
-                pool.keep(address, opened)
+                pool.keep(address, sock)
                 connection.sock = None
 
 
-def _under_deadline(
+def _iterate_with_deadline(
     connection: socket.socket, pieces: Iterable[bytes], deadline: Deadline
 ) -> Iterator[bytes]:
+    """Yield each piece of an upload, after setting the socket's timeout to the time remaining."""
     for piece in pieces:
         connection.settimeout(deadline.timeout())
         yield piece
@@ -211,20 +227,32 @@ def post(
     strict: bool = True,
     pool: ConnectionPool | None = None,
 ) -> JsonResponse:
-    """Send one :func:`request` to a node, and read its JSON object. ``strict``: any other response
-    raises ``NoReply``; otherwise its status counts, and its text is the message."""
+    """Send a :func:`request` to a node and parse its JSON object. Retry once if a pooled connection
+    broke.
+
+    A body that isn't a JSON object raises ``NoReply`` if ``strict``, and otherwise becomes the
+    response's message.
+    """
     deadline, reused = Deadline(seconds), pool is not None and pool.has(address)
-    limit = CONNECT_SECONDS if isinstance(body, Upload) else seconds
+    connect_limit = CONNECT_SECONDS if isinstance(body, Upload) else seconds
     try:
         with request(
-            address, port, path, body, seconds, security, method, connect_seconds=limit, pool=pool
+            address,
+            port,
+            path,
+            body,
+            seconds,
+            security,
+            method,
+            connect_seconds=connect_limit,
+            pool=pool,
         ) as response:
             text = response.read(MOST_BYTES)
             if security.token and not strict and response.status >= http.client.MULTIPLE_CHOICES:
                 # A refusal is quoted, and may echo the token.
                 for token in filter(None, (security.token, security.old_token)):
                     text = text.replace(token.removeprefix("Bearer ").encode(), b"***")
-            return _parse(response.status, text, strict=strict)
+            return _parse_response(response.status, text, strict=strict)
     except NoReply as error:
         if not (reused and isinstance(error.cause, ConnectionError | ssl.SSLError)):
             raise
@@ -232,7 +260,7 @@ def post(
     return post(address, port, path, body, deadline.remaining(), security, method, strict=strict)
 
 
-def _parse(status: int, text: bytes, *, strict: bool) -> JsonResponse:
+def _parse_response(status: int, text: bytes, *, strict: bool) -> JsonResponse:
     try:
         parsed = json.loads(text)
     except ValueError:
@@ -241,8 +269,11 @@ def _parse(status: int, text: bytes, *, strict: bool) -> JsonResponse:
         return JsonResponse(status, parsed)
     quoted = text[:LONGEST_TEXT].decode(errors="replace").strip()
     if strict:
-        known = next((one for one in (NO_PAGE, COMMON_NAME) if quoted.startswith(one)), _STRANGER)
-        raise ValueError(f"the HTTP {status} response is not a JSON object: {known}")
+        hint = next(
+            (prefix for prefix in (NO_PAGE, COMMON_NAME) if quoted.startswith(prefix)),
+            _WRONG_SERVER_HINT,
+        )
+        raise ValueError(f"the HTTP {status} response is not a JSON object: {hint}")
     return JsonResponse(status, {"error": quoted} if quoted else {})
 
 

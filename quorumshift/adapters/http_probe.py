@@ -21,10 +21,9 @@ from quorumshift.adapters import http
 from quorumshift.adapters.connection import PLAIN, CallFailed, Security
 from quorumshift.ports.traffic import LoadSeen, Reply, StatusSeen
 
-_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
+_WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 """RFC 6455, section 1.3."""
-_AT_ONCE = 50
-"""The most concurrent requests."""
+_MAX_CONCURRENT_REQUESTS = 50
 
 
 class HttpProbe:
@@ -42,8 +41,8 @@ class HttpProbe:
 
     def get(self, url: str) -> Reply:
         """Whether ``GET url`` is answered with 200 to 299."""
-        seen = self.status(url, self._timeout)
-        return Reply(seen.code in http.SUCCESS, seen.text)
+        result = self.status(url, self._timeout)
+        return Reply(result.code in http.SUCCESS, result.text)
 
     def status(self, url: str, seconds: float) -> StatusSeen:
         """Return how ``GET url`` is answered within ``seconds``."""
@@ -57,8 +56,9 @@ class HttpProbe:
         return StatusSeen(status, f"GET {url}: {status}{quoted}")
 
     def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
-        """Send requests at a steady rate. A request that waits for others counts from
-        when it was due, as its user would."""
+        """Send requests at a steady rate, and report the failures and p99 latency. Latency is
+        measured from each request's scheduled time, so it includes queuing, as it would for a user.
+        """
         began = time.monotonic()
 
         def ask(number: int) -> tuple[float, Reply]:
@@ -67,17 +67,19 @@ class HttpProbe:
             reply = self.get(url)
             return time.monotonic() - due, reply
 
-        with ThreadPoolExecutor(_AT_ONCE) as pool:
-            answers = list(pool.map(ask, range(requests)))
-        times = sorted(took for took, _ in answers)
-        slow = times[math.ceil(0.99 * requests) - 1]
-        failed = tuple(reply.text for _, reply in answers if not reply.ok)
-        return LoadSeen(requests, failed, round(slow * 1000))
+        with ThreadPoolExecutor(_MAX_CONCURRENT_REQUESTS) as pool:
+            results = list(pool.map(ask, range(requests)))
+        latencies = sorted(latency for latency, _ in results)
+        p99_seconds = latencies[math.ceil(0.99 * requests) - 1]
+        failed = tuple(reply.text for _, reply in results if not reply.ok)
+        return LoadSeen(requests, failed, round(p99_seconds * 1000))
 
     def websocket(self, url: str) -> Reply:
         """Whether a WebSocket opens at ``url`` (RFC 6455, section 4)."""
         key = base64.b64encode(os.urandom(16)).decode()
-        expected = base64.b64encode(hashlib.sha1((key + _GUID).encode()).digest()).decode()
+        expected = base64.b64encode(
+            hashlib.sha1((key + _WEBSOCKET_GUID).encode()).digest()
+        ).decode()
         headers = {
             "Connection": "Upgrade",
             "Upgrade": "websocket",

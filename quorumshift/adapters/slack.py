@@ -22,18 +22,18 @@ TIMEOUT = 5.0
 """Seconds for one request."""
 RETRY_SECONDS = 30.0
 """No retry begins after this time. Then the caller has to try again."""
-_LONGEST_PAUSE = 15.0
+_MAX_PAUSE_SECONDS = 15.0
 _RETRYABLE = (429, 500, 502, 503, 504)
-_WORD = re.compile(r"[a-z_]{1,60}")
-"""Slack's form of an error: ``no_service``, ``invalid_payload``. No other text is repeated."""
+_ERROR_CODE = re.compile(r"[a-z_]{1,60}")
+"""Matches Slack's error codes, such as ``no_service``. No other response text is quoted."""
 
 
 @dataclass(frozen=True, slots=True)
 class _SlackResponse:
-    """What Slack answered.
+    """The outcome of one request to Slack.
 
-    ``status``: of HTTP; 0 if there was no response.
-    ``text``: Slack's word, or why there was no response.
+    ``status``: the HTTP status, or 0 if there was no response.
+    ``text``: Slack's error code, the HTTP status phrase, or why there was no response.
     ``pause``: the seconds that Slack asks us to wait.
     """
 
@@ -65,14 +65,14 @@ class SlackNotifier:
         body = as_slack(subject, message)
         self._url = self._url or self._webhook()
         try:
-            self._post(body)
+            self._post_with_retries(body)
         except MessageRefused:
-            before, self._url = self._url, self._webhook()
-            if before == self._url:
+            old_url, self._url = self._url, self._webhook()
+            if old_url == self._url:
                 raise
-            self._post(body)
+            self._post_with_retries(body)
 
-    def _post(self, body: Mapping[str, object]) -> None:
+    def _post_with_retries(self, body: Mapping[str, object]) -> None:
         deadline = self._clock.now() + RETRY_SECONDS
         pause = 1.0
         while True:
@@ -86,7 +86,7 @@ class SlackNotifier:
                     "change takes effect with the next message"
                 )
             wait = pause if response.pause is None else response.pause
-            if wait > _LONGEST_PAUSE or self._clock.now() + wait > deadline:
+            if wait > _MAX_PAUSE_SECONDS or self._clock.now() + wait > deadline:
                 raise Transient(
                     f"could not post a message to Slack: {response}. Lambda retries twice. If this "
                     f"persists, check the webhook URL in the secret {self._secret}"
@@ -101,18 +101,18 @@ class SlackNotifier:
             with http.request(*http.split_url(self._url), body, TIMEOUT, security) as reply:
                 text = reply.read(100).decode(errors="replace").strip()
         except CallFailed as error:
-            return _SlackResponse(0, _reason(error.cause))
+            return _SlackResponse(0, _describe_error(error.cause))
         retry_after = reply.getheader("Retry-After") or ""
         return _SlackResponse(
             reply.status,
-            text if _WORD.fullmatch(text) else responses.get(reply.status, ""),
+            text if _ERROR_CODE.fullmatch(text) else responses.get(reply.status, ""),
             float(retry_after) if retry_after.isascii() and retry_after.isdigit() else None,
         )
 
 
-def _reason(error: Exception | None) -> str:
+def _describe_error(error: Exception | None) -> str:
     """Quote only the operating system's text: a library's text may contain the URL."""
     if isinstance(error, TimeoutError):
         return f"no response within {TIMEOUT:g} s"
-    words = getattr(error, "strerror", None)
-    return f"{type(error).__name__}: {words}" if words else type(error).__name__
+    os_message = getattr(error, "strerror", None)
+    return f"{type(error).__name__}: {os_message}" if os_message else type(error).__name__

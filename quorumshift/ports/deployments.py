@@ -1,4 +1,4 @@
-"""Ports to the deployment engine, and to the executions of the two state machines."""
+"""Interfaces to the deployment engine, and to the ``deploy`` and ``handover`` state machines."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class DeploymentReader(Protocol):
         """Like :meth:`describe`, without stages and traffic, which may save an API call."""
 
     def active(self) -> str | None:
-        """The deployment that is running, whoever started it."""
+        """Return the ID of the running deployment, if any, whoever started it."""
 
     def of_execution(self, execution: str, since: str) -> str | None:
         """The deployment that this execution started after ``since`` (ISO 8601), even if it has
@@ -42,8 +42,8 @@ class DeploymentReader(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class OwnDeployment:
-    """A deployment that one of our executions started. ``execution``: twelve hex digits made from
-    that execution's id (``domain.deployment.marks``)."""
+    """A deployment that one of our executions started. ``execution`` is a hash of that execution's
+    ID, as twelve hex digits (``domain.deployment.metadata``)."""
 
     id: str
     execution: str
@@ -64,7 +64,8 @@ class Deployments(DeploymentReader, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class StartedDeployment:
-    """``adopted``: an earlier try of the same execution had already started it."""
+    """A deployment's ID. ``adopted`` means that an earlier attempt of the same execution started
+    it."""
 
     id: str
     adopted: bool
@@ -83,11 +84,12 @@ class DeploymentStarter(Protocol):
         *,
         ignore_alarms: bool = False,
     ) -> StartedDeployment:
-        """Start a deployment, or adopt the one that the mark's execution started after ``since``.
+        """Start a deployment, or adopt the one that the same execution started after ``since``.
 
         ``task_definition``: ARN of the revision to deploy.
         ``config``: how traffic shifts, by the engine's name for it.
         ``description``: a line for the operator.
+        ``mark``: the metadata to store with the deployment, which identifies the execution.
         ``since``: ISO 8601.
         ``ignore_alarms``: no alarm stops this deployment.
 
@@ -107,14 +109,14 @@ class TrafficPlan(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """A rolling deployment that gets no further node until somebody acts. Its votes stay locked.
+    """A rolling deployment that replaces no more nodes until someone acts. Its voters stay locked.
 
-    ``deployment``: its id.
-    ``cause``: why it is held.
-    ``ways``: what ends the hold, as a clause.
-    ``before``: ARN of the revision that a rollback deploys.
-    ``irreversible``: that revision cannot read what the new one stores.
-    ``frozen``: only a freeze holds it.
+    ``deployment``: the deployment's ID.
+    ``cause``: why it's held.
+    ``ways``: the operator's options for ending the hold, as a clause.
+    ``before``: the ARN of the revision that a rollback deploys.
+    ``irreversible``: that revision can't read the new revision's data.
+    ``frozen``: a freeze is the only cause.
     """
 
     deployment: str
@@ -124,7 +126,7 @@ class Hold:
     irreversible: bool = False
     frozen: bool = False
     twins: str = ""
-    """Why it must not go on: nodes run twice."""
+    """A description of any twins, which make it unsafe to continue."""
 
     @property
     def sentence(self) -> str:
@@ -133,53 +135,63 @@ class Hold:
 
 
 class NodeByNode(Protocol):
-    """What commands read of services that are deployed one node at a time. A request is for the
-    first service."""
+    """The commands' view of services that use rolling deployments. If each node has its own
+    service, a ``Request`` describes the first service."""
 
     def hold(self) -> Hold | None:
         """The deployment that is held now."""
 
     def accept_cluster(self) -> None:
-        """Have the next healthy cluster that answers taken for the guarded one."""
+        """Make the guard accept the next healthy cluster that responds as the cluster that it
+        guards."""
 
     def execution_of(self, hold: Hold) -> Execution | None:
-        """The execution that has left it."""
+        """Find the execution that left this deployment held."""
 
     def previous(self) -> str:
-        """ARN of the revision from before the held deployment, or else before the last one that
-        changed anything. It is the live one if that changed only other services. Raises
-        ``InvalidRequest``."""
+        """Return the ARN of the revision from before the held deployment, or else from before the
+        last deployment that changed anything.
+
+        If that deployment changed only other services, this is the live revision. Raises
+        ``InvalidRequest``.
+        """
 
     def repairs(self, request: Request) -> bool:
-        """Whether this deployment needs no healthy cluster: it goes back, or replaces a version
-        that has failed just after its deployment."""
+        """Whether the request may run on an unhealthy cluster, because it rolls back or replaces a
+        version that failed just after its deployment."""
 
     def is_deploying(self) -> bool:
         """Whether ECS has outdated tasks to replace."""
 
     def given_up_since(self, at: float) -> str:
-        """Why ECS has given up a deployment since then (epoch seconds); empty: it has not."""
+        """Explain why ECS abandoned a deployment after ``at`` (epoch seconds), or return an empty
+        string."""
 
     def services(self) -> tuple[ServiceTasks, ...]:
         """Each service with its tasks."""
 
     def serving(self, healthy: Collection[str] | None = None) -> tuple[str, str]:
-        """A revision (ARN) that healthy tasks run, or empty, and a sentence with all their
-        versions. ``healthy``: the tasks of the healthy nodes; ``None``: ECS's word counts."""
+        """Return the ARN of a revision that healthy tasks run (or an empty string), and a sentence
+        that lists their versions. ``healthy`` identifies those tasks, and defaults to ECS's view.
+        """
 
     def risks(self) -> list[str]:
-        """What in the services' settings would spoil the next deployment, with the fix."""
+        """Describe each service setting that would disrupt the next deployment, with its fix."""
 
     def unguarded(self) -> str:
-        """What ECS would do at the next deployment if nothing were locked, in words."""
+        """Describe what ECS would do in the next deployment if no task were locked."""
 
     def refusals(self, request: Request, revision: str, image: str) -> list[str]:
-        """Why ECS could not deploy this revision (ARN) one node at a time. ``image``: replaces its
-        own, unless it is empty."""
+        """List the reasons why ECS couldn't deploy this revision (ARN) one node at a time. A
+        non-empty ``image`` overrides the revision's image."""
 
     def others(self, request: Request, revision: str, *, same: bool) -> str:
-        """What the other services get, in words; empty: there are none. ``revision``: ARN of what
-        is deployed or copied. ``same``: the first service keeps its revision."""
+        """Describe what the request deploys to the other services, or return an empty string if
+        there are none.
+
+        ``revision`` is the ARN to deploy or copy. ``same`` means that the first service keeps its
+        revision.
+        """
 
 
 class ExecutionSequence(Protocol):
@@ -196,8 +208,8 @@ class ExecutionSequence(Protocol):
         """The execution whose ARN passes the test, among the newest hundred."""
 
     def start_after(self, last: str, kind: str, given: str) -> str:
-        """Start the execution that follows the one named ``last``, unless another caller has.
-        Returns its name, which begins with ``kind``. ``given``: its input."""
+        """Start the successor of the execution named ``last``, unless another caller has. Return
+        its name, which begins with ``kind``."""
 
 
 class HookAnswers(Protocol):
@@ -231,18 +243,18 @@ class Executions(Protocol):
         """Describe one execution."""
 
     def place(self, arn: str) -> Position:
-        """The execution's current state."""
+        """Read the execution's current state and its latest data."""
 
     def stop(self, arn: str, cause: str) -> None:
-        """Stop the execution and nothing else. One that has ended is not an error."""
+        """Stop the execution, but not its deployment. It's not an error if it has already ended."""
 
 
 class Followers(Protocol):
     """Executions of ``deploy``, which follow the deployments that they started."""
 
     def seconds_since_end(self, mark: str) -> float | None:
-        """How long ago the execution with this mark ended. ``None``: it still runs, or is not
-        known."""
+        """Return the seconds since the execution whose ID hashes to ``mark`` ended, or ``None`` if
+        it's running or unknown."""
 
 
 class Handovers(Protocol):
@@ -250,10 +262,10 @@ class Handovers(Protocol):
     deployment at once."""
 
     def start(self, deployment: str, hook: str, goal: Colour) -> bool:
-        """Start a handover to ``goal``, which then completes the invocation ``hook``.
+        """Start a handover to ``goal``, which then completes the ``hook`` invocation.
 
-        The same call twice starts one execution; for blue another one, if the first has ended.
-        Returns ``False`` when an execution for another invocation was started instead.
+        Repeating the call starts no second execution, unless ``goal`` is blue and the first has
+        ended. Returns ``False`` if an execution was already started for another invocation.
         """
 
     def resume(self, deployment: str, execution: str) -> bool:
@@ -267,12 +279,12 @@ class Handovers(Protocol):
         """The state of the reverse handover."""
 
     def succeeded(self, deployment: str, by: float) -> bool | None:
-        """Whether this deployment's handover has found that blue may stop. ``None``: it still runs,
-        or was stopped after ``by`` (epoch seconds) and may be resumed."""
+        """Whether the deployment's handover succeeded, so that blue may stop. Return ``None`` if
+        it's running, or was stopped after ``by`` (epoch seconds) and may be resumed."""
 
     def unanswered(self, deployment: str, by: float) -> str:
-        """The hook invocation that this deployment's handover should have completed, if the
-        handover had failed ``by`` then (epoch seconds). Otherwise empty."""
+        """Return the hook invocation left incomplete by a handover that failed no later than ``by``
+        (epoch seconds), or an empty string."""
 
     def reconcile(self, cause: str) -> str:
         """Start a handover between deployments, so that exactly the serving tasks vote.

@@ -37,44 +37,48 @@ class RaftControl(Protocol):
         """Move leadership to this voter."""
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
-        """Remove a member. Raises ``ChangeRefused`` if it is seen to lead."""
+        """Remove a member. Raises ``ChangeRefused`` if the member is known to be the leader."""
 
 
 class Draining(Protocol):
-    """The client of a server whose reports can name ``sole_copies``. Its ``remove`` drains too, and
-    raises ``Transient`` until the node has none."""
+    """A client for a server whose nodes may hold the only copy of some data (``sole_copies``). Its
+    ``remove`` also drains the node, and raises ``Transient`` until no such data remains."""
 
     def drain(self, raft_id: str, via: Sequence[str]) -> None:
-        """Begin to move what only this member has to others. Raises like every change."""
+        """Start moving the data that only this member has to other members. Raises
+        ``ChangeRefused`` or ``Transient``."""
 
 
 class Ready(Protocol):
-    """The client of a server that lists no members. Each task is a node."""
+    """A client for a server that has no member list, so each task counts as a node."""
 
     def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
-        """Like ``RaftControl.observe``."""
+        """Query all tasks in parallel. Never raises for an unreachable node."""
 
     def done(self, via: Sequence[str]) -> None:
-        """Switch on what ``Draining.drain`` has switched off. Raises like every change."""
+        """Re-enable whatever ``Draining.drain`` disabled. Raises ``ChangeRefused`` or
+        ``Transient``."""
 
 
 class Comparing(Protocol):
-    """The client of a server whose members' copies of the data can be compared. A client without
-    this method can never tell."""
+    """A client that can check whether the members' data is consistent. Other clients can't detect
+    this."""
 
     def compare(self, addresses: Sequence[str]) -> Comparison:
-        """Compare the copies of the members at these addresses, which have just answered. Never
-        raises, and takes some seconds at most. It is too costly for each poll.
+        """Compare the data of members that have just responded. This never raises and takes a few
+        seconds at most, but is too costly for every poll.
 
-        Writes go on meanwhile, and must not make sound copies differ: a member that cannot be read
-        at the same point of the log as the others is *unread*."""
+        Concurrent writes must not cause a false mismatch, so a member that can't be read at the
+        same log position as the others is reported as *unread*.
+        """
 
 
 class CheckedRaft(RaftControl, Protocol):
     """A Raft whose nodes ``raft check`` can test one by one."""
 
     def why_unreachable(self, address: str) -> str:
-        """Return why this node counts as unreachable; empty: it responds as it should."""
+        """Explain why this node counts as unreachable, or return an empty string if it responds
+        correctly."""
 
 
 class MemberRestart(Protocol):
@@ -84,8 +88,8 @@ class MemberRestart(Protocol):
         """Whether each task has a Raft member's data; ``None``: it did not report."""
 
     def restart_alone(self, address: str, raft_id: str) -> None:
-        """Have this member started again, on its data, as a cluster without other members. Returns
-        when it starts. Raises ``ChangeRefused`` and ``Transient``."""
+        """Restart this member as a single-node cluster with its existing data, and return when it
+        starts. Raises ``ChangeRefused`` or ``Transient``."""
 
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
         """Have this task start a cluster of its own from a snapshot of ``size`` bytes. Returns when
@@ -109,14 +113,13 @@ class SnapshotStore(Protocol):
         cannot be had or saved, nothing is kept. Raises ``SnapshotFailed`` and ``Transient``."""
 
     def newest(self) -> SavedSnapshot | None:
-        """The latest snapshot; ``None``: there is none. Raises ``SnapshotFailed`` and
-        ``Transient``."""
+        """Return the latest snapshot, if any. Raises ``SnapshotFailed`` or ``Transient``."""
 
     def newest_first(self) -> Sequence[SavedSnapshot]:
-        """List all snapshots. Raises the same."""
+        """List all snapshots. Raises ``SnapshotFailed`` or ``Transient``."""
 
     def delete(self, location: str) -> None:
-        """Delete a snapshot. Raises the same."""
+        """Delete a snapshot. Raises ``SnapshotFailed`` or ``Transient``."""
 
     def read(self, location: str) -> Iterator[bytes]:
         """Stream the snapshot at this location. Raises ``SnapshotFailed`` and ``Transient``."""
@@ -126,11 +129,14 @@ class BootstrapStore(Protocol):
     """Stores a service's bootstrap record. Both methods raise ``Transient``."""
 
     def read(self) -> BootstrapRecord | None:
-        """The record as the last successful write left it; ``None``: there was none."""
+        """Return the last record that was written successfully, if any."""
 
     def write(self, record: BootstrapRecord) -> None:
-        """Store the record if the stored version is the one before, and else do nothing. Only
-        :meth:`read` shows which: a write that is sent twice loses against itself."""
+        """Store the record if the stored version is its predecessor, and otherwise do nothing.
+
+        Call :meth:`read` to learn the outcome: a retried write fails this condition even if its
+        first attempt succeeded.
+        """
 
 
 class BootstrapTasks(Protocol):

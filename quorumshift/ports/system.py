@@ -27,14 +27,15 @@ class Topic(Protocol):
 
 
 class SentMessages(Protocol):
-    """Remembers which notifications were sent. ``cause``: letters, digits and ``-``."""
+    """Remembers which notifications were sent. ``cause`` is a deduplication key of letters, digits
+    and ``-``."""
 
     def was_sent(self, cause: str) -> bool:
         """Whether somebody has claimed this cause."""
 
     def claim(self, cause: str) -> bool:
-        """Whether this is the first claim of this cause. Of several callers at once, exactly one
-        gets ``True``."""
+        """Record the notification as sent, and return ``False`` if it already was. Exactly one of
+        several concurrent callers gets ``True``."""
 
 
 class Journal(Protocol[T]):
@@ -51,7 +52,7 @@ class Journal(Protocol[T]):
 
 
 class Storage(Protocol):
-    """Where a service keeps what AWS does not."""
+    """Stores the information about a service that AWS doesn't track."""
 
     @property
     def evidence(self) -> Evidence:
@@ -62,24 +63,26 @@ class Storage(Protocol):
         """The notifications that must not be repeated."""
 
     def journal(self, kind: type[T], name: str, *, most: int) -> Journal[T]:
-        """The values of one name. All but the ``most`` newest may be dropped."""
+        """Open the named journal of ``kind`` values. It may keep only the newest ``most`` of
+        them."""
 
 
 class Item(NamedTuple):
-    """What is stored under a key. ``serial``: how often it was written; 0: never."""
+    """A stored value. ``serial`` counts its writes, and is 0 if the key doesn't exist."""
 
     text: str = ""
     serial: int = 0
 
 
 class Table(Protocol):
-    """Texts under keys. Both calls raise ``Transient``."""
+    """A key-value store with conditional writes. Both methods can raise ``Transient``."""
 
     def get(self, key: str) -> Item:
         """Read an item. It shows every write that has returned."""
 
     def put(self, key: str, text: str, *, over: int | None) -> bool:
-        """Write an item if its serial is still ``over``; returns whether. ``None``: in any case."""
+        """Write an item if its serial is still ``over``, or unconditionally if ``over`` is
+        ``None``. Return whether it was written."""
 
 
 class Clock(Protocol):

@@ -71,7 +71,7 @@ class TaskDiscovery(Protocol):
         """
 
     def running(self, deployment: str) -> tuple[GreenTask, ...]:
-        """What each green task runs."""
+        """Return the revision and image of each green task."""
 
     def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
         """The green tasks that stopped, oldest first."""
@@ -83,14 +83,15 @@ class TaskDiscovery(Protocol):
         """ARN of the revision that serves."""
 
     def digest(self, revision: str) -> str:
-        """The digest that the tasks of a revision (ARN) run; empty: none runs."""
+        """Return the image digest of a revision's (ARN) tasks, or an empty string if none is
+        running."""
 
 
 class Placements(Protocol):
-    """Finds out what decides whether AWS is going to stop a task."""
+    """Reads the facts that show whether AWS is going to stop a task."""
 
     def placements(self) -> tuple[Placement, ...]:
-        """One for each task that should run."""
+        """Read the placement of each task whose desired status is RUNNING."""
 
 
 class TaskProtection(Protocol):
@@ -145,7 +146,7 @@ class AutoScaling(Protocol):
         restore. A suspension that is not ours stays."""
 
     def suspended_for(self) -> str | None:
-        """The deployment that scaling is suspended for; ``None``: none of ours."""
+        """Return the ID of the deployment for which we suspended scaling, if any."""
 
 
 class TaskDefinitions(Protocol):
@@ -176,23 +177,28 @@ class TaskDefinitions(Protocol):
         """The revision with this number, unless it was deleted."""
 
     def original_number(self, number: int) -> int:
-        """The number of the revision that stack updates copied to make this one, or its own."""
+        """Return the number of the revision that stack updates copied this one from, or ``number``
+        if it isn't a copy."""
 
     def serving_digest(self, live: str) -> str:
-        """The digest that the tasks of the live revision run, if it names a tag; else empty."""
+        """Return the digest that the live revision's tasks run, or an empty string if the revision
+        pins one."""
 
     def served_digest(self, task_definition: str) -> str:
-        """The digest to roll back to, for a revision that names a tag; empty: unknown."""
+        """Return the digest for a rollback to a revision that uses a tag, or an empty string if
+        unknown."""
 
     def contents(self, task_definition: str, image: str = "") -> dict[str, Any]:
-        """This revision as it is registered; with ``image`` in place of the service's one."""
+        """Return a revision's registrable fields. ``image`` overrides the service container's
+        image."""
 
     def why_not_back(self, task_definition: str, digest: str = "") -> str:
-        """Why this revision, with a ``digest`` that it served, must not serve again, as a sentence;
-        empty: it may."""
+        """Explain why an irreversible deployment forbids a rollback to this revision and image
+        ``digest``, or return an empty string."""
 
     def why_self_promoting(self, task_definition: str) -> str:
-        """Why the nodes of this revision would vote by themselves; empty: no sign of that."""
+        """Explain why this revision's nodes would promote themselves to voters, or return an empty
+        string."""
 
     def image(self, task_definition: str) -> str:
         """The image of the service's container in this revision."""
@@ -201,8 +207,8 @@ class TaskDefinitions(Protocol):
         """Find or register a revision with these contents and ``base``'s tags. Return its ARN."""
 
     def with_image(self, image: str, base: str = "") -> tuple[str, bool]:
-        """ARN of a revision like ``base``, by default the live one, but with ``image``, and whether
-        it is new."""
+        """Find or register a copy of ``base`` (by default the live revision) with ``image``. Return
+        its ARN and whether it's new."""
 
 
 class ImageResolver(Protocol):
@@ -219,15 +225,15 @@ class ImageResolver(Protocol):
         """Raises ``InvalidRequest`` if this image of a task definition may not be deployed."""
 
     def runs(self, image: str, digest: str) -> bool:
-        """Whether a task whose task definition names ``image`` may run ``digest`` (empty: not
-        known)."""
+        """Whether a task's ``digest`` (empty if unknown) matches its task definition's
+        ``image``."""
 
     def can_move(self, image: str) -> bool:
         """Whether a push can move the tag of this image."""
 
 
 class Builds(Protocol):
-    """Builds an image from a commit."""
+    """Builds an image from a commit. ``mark`` identifies the execution that the build is for."""
 
     def start(self, source: Source, mark: str) -> str:
         """Start a build, or adopt the one with this ``mark``. Returns its id."""

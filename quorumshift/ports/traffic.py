@@ -1,4 +1,4 @@
-"""Where the service's users are sent, and how the service answers them."""
+"""Interfaces for reading traffic routes, probing the service, and running the team's checks."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class StatusSeen:
-    """A response's status ``code``; 0: there was no response. ``text``: for the operator."""
+    """An HTTP status ``code`` (0 without a response), and ``text`` that describes it to the
+    operator."""
 
     code: int
     text: str
@@ -31,10 +32,10 @@ class StatusSeen:
 
 @dataclass(frozen=True, slots=True)
 class LoadSeen:
-    """How many requests were sent at a steady rate, and how they were answered.
+    """The result of sending ``total`` requests at a steady rate.
 
-    ``failed``: why, a text for each that failed.
-    ``p99_ms``: 99 percent were answered within so many milliseconds from when they were due.
+    ``failed``: the reason for each failed request.
+    ``p99_ms``: the 99th percentile latency, measured from each request's scheduled time.
     """
 
     total: int
@@ -62,7 +63,8 @@ class ProductionRoute(Protocol):
     """The listener that users connect to."""
 
     def leads_to(self) -> tuple[ForwardedGroup, ...]:
-        """The target groups of its default action, with their weights and healthy targets."""
+        """Return the target groups that the listener forwards to, with their weights and healthy
+        targets."""
 
 
 class TrialRoute(Protocol):

@@ -22,7 +22,6 @@ from quorumshift.domain.errors import InvalidRequest, ObservationFailed, Quorums
 from quorumshift.names import Names
 
 LONGEST = 600
-"""The most characters that a message quotes from foreign text."""
 PATIENT_SECONDS = 75
 """A read timeout above the run time of any function that a command invokes (under a minute)."""
 _CONFIG = Config(retries={"mode": "standard", "total_max_attempts": 3}, connect_timeout=3)
@@ -36,7 +35,8 @@ MISSING = (
 
 
 class Account:
-    """The account, region and endpoint that the environment, AWS's files and the options name."""
+    """The AWS session selected by the command's options, the environment and the AWS config
+    files."""
 
     def __init__(self, names: Names, region: str | None, profile: str | None) -> None:
         """``region``, ``profile``: ``None`` means what the environment and AWS's own files say.
@@ -47,21 +47,24 @@ class Account:
         """
         self._names = names
         self._profile = profile
-        given = (region, os.environ.get("AWS_REGION"), os.environ.get("AWS_DEFAULT_REGION"))
+        candidates = (region, os.environ.get("AWS_REGION"), os.environ.get("AWS_DEFAULT_REGION"))
         with readable_errors(names):
             self._session = botocore.session.Session(profile=profile)
-            self._region = next(filter(None, ((one or "").strip() for one in given)), None)
+            self._region = next(
+                filter(None, ((candidate or "").strip() for candidate in candidates)), None
+            )
             self._region = self._region or self._session.get_scoped_config().get("region")
             # Also for the clients that botocore makes itself, to assume a role or renew a login.
             self._session.set_config_variable("region", self._region)
 
     def client(self, service: str, read_seconds: int = PATIENT_SECONDS) -> Client:
-        """The client of one AWS service. ``read_seconds``: how long it waits for an answer. Raises
-        ``ObservationFailed``."""
+        """Create a client with a read timeout of ``read_seconds``. Raises ``ObservationFailed``."""
         config = _CONFIG.merge(Config(read_timeout=read_seconds))
         with readable_errors(self._names):
-            made = self._session.create_client(service, region_name=self._region, config=config)
-        return Client(lambda: made)
+            sdk_client = self._session.create_client(
+                service, region_name=self._region, config=config
+            )
+        return Client(lambda: sdk_client)
 
     @property
     def region(self) -> str:
@@ -83,11 +86,11 @@ class Account:
         suffix = ".cn" if partition == "aws-cn" else ""
         return f"{account}.dkr.ecr.{region}.amazonaws.com{suffix}/{name}"
 
-    def arn(self, service: str, what: str) -> str:
+    def arn(self, service: str, resource: str) -> str:
         """The ARN of a resource of this account and region. Raises ``ObservationFailed``."""
         with readable_errors(self._names):
             caller = str(self.client("sts").get_caller_identity()["Arn"]).split(":")
-        return f"arn:{caller[1]}:{service}:{self.region}:{caller[4]}:{what}"
+        return f"arn:{caller[1]}:{service}:{self.region}:{caller[4]}:{resource}"
 
 
 def cli_options(region: str, profile: str | None) -> list[str]:
@@ -106,7 +109,7 @@ def readable_errors(names: Names) -> Iterator[None]:
     except QuorumshiftError as error:
         raise ObservationFailed(one_line(error)) from error
     except botocore.exceptions.ClientError as error:
-        _refused(error, names)
+        _raise_readable_error(error, names)
     except botocore.exceptions.NoCredentialsError as error:
         raise ObservationFailed(
             "no AWS credentials found. Pass --profile or set AWS_PROFILE. For a rehearsal, export "
@@ -128,22 +131,24 @@ def readable_errors(names: Names) -> Iterator[None]:
         raise ObservationFailed(f"AWS request failed: {one_line(error)}") from error
 
 
-def _refused(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
-    asked = f"{error.operation_name}: {aws_error_code(error)}: {one_line(aws_error_message(error))}"
+def _raise_readable_error(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
+    detail = (
+        f"{error.operation_name}: {aws_error_code(error)}: {one_line(aws_error_message(error))}"
+    )
     if aws_error_code(error) in MISSING:
         raise ObservationFailed(
-            f"service {names.service} is not deployed in this account and region ({asked}). Check "
+            f"service {names.service} is not deployed in this account and region ({detail}). Check "
             "the region, profile and --config, or deploy the stack"
         ) from error
     if action := missing_action(error):
         raise ObservationFailed(
             f"your credentials lack the {action} permission. Add it to your IAM policy "
-            f"(docs/reference/permissions.md lists what each command needs). AWS rejected {asked}"
+            f"(docs/reference/permissions.md lists what each command needs). AWS rejected {detail}"
         ) from error
-    raise ObservationFailed(f"AWS rejected {asked}") from error
+    raise ObservationFailed(f"AWS rejected {detail}") from error
 
 
 def one_line(text: object) -> str:
-    """The text as one line that is not too long."""
+    """Collapse the text's whitespace, and truncate it for use in a message."""
     line = " ".join(str(text).split())
     return line if len(line) <= LONGEST else f"{line[:LONGEST]}…"

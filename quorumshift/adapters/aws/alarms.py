@@ -12,17 +12,16 @@ from quorumshift.adapters.aws.listeners import group_name
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.deployment.serving import ForwardedGroup
 
-_AT_ONCE = 100
-"""The most names that one call of DescribeAlarms takes."""
+_MAX_NAMES_PER_CALL = 100
 
 _KINDS = ("MetricAlarms", "CompositeAlarms")
 
 
 def described(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]:
     """The alarms with these names that exist, as DescribeAlarms returns them."""
-    for some in chunks(names, _AT_ONCE):
+    for batch in chunks(names, _MAX_NAMES_PER_CALL):
         yield from paginate(
-            functools.partial(_page, cloudwatch), "both", "NextToken", AlarmNames=some
+            functools.partial(_fetch_page, cloudwatch), "both", "NextToken", AlarmNames=batch
         )
 
 
@@ -33,48 +32,54 @@ def find_serving_alarms(
 
     The groups swap roles with every deployment, so an alarm's name doesn't identify the version.
     """
-    serving = {one.group for one in route if one.weight > 0}
+    serving = {target.group for target in route if target.weight > 0}
     if len(serving) != 1:
         return []
     return [
-        one["AlarmName"] for one in described(cloudwatch, names) if _read_groups(one) == serving
+        alarm["AlarmName"]
+        for alarm in described(cloudwatch, names)
+        if _list_target_groups(alarm) == serving
     ]
 
 
-def _read_groups(alarm: dict[str, Any]) -> set[str]:
+def _list_target_groups(alarm: dict[str, Any]) -> set[str]:
     """Return the target group of each of the alarm's metrics, or "" for a metric without one."""
     queries = alarm.get("Metrics") or ()
-    metrics = [one["MetricStat"]["Metric"] for one in queries if "MetricStat" in one] or [alarm]
+    metrics = [query["MetricStat"]["Metric"] for query in queries if "MetricStat" in query] or [
+        alarm
+    ]
     groups = set()
     for metric in metrics:
-        dimensions = {one["Name"]: one["Value"] for one in metric.get("Dimensions") or ()}
+        dimensions = {
+            dimension["Name"]: dimension["Value"] for dimension in metric.get("Dimensions") or ()
+        }
         groups.add(group_name(dimensions.get("TargetGroup", "")))
     return groups
 
 
-def _page(cloudwatch: Any, **arguments: Any) -> dict[str, Any]:
+def _fetch_page(cloudwatch: Any, **arguments: Any) -> dict[str, Any]:
     """Read one page of metric and composite alarms, which share one token."""
     page = cloudwatch.describe_alarms(AlarmTypes=["MetricAlarm", "CompositeAlarm"], **arguments)
-    both = [one for kind in _KINDS for one in page.get(kind) or ()]
+    both = [alarm for kind in _KINDS for alarm in page.get(kind) or ()]
     return {"both": both, "NextToken": page.get("NextToken")}
 
 
 @dataclass(frozen=True, slots=True)
 class AlarmConfiguration:
-    """The alarms that watch deployments. ``off``: they stop nothing."""
+    """The alarms that watch deployments. If ``off`` is set, they can't stop a deployment."""
 
     names: tuple[str, ...]
     off: bool
 
 
-def alarms_of(cloudwatch: Any, found: AlarmConfiguration) -> tuple[Alarm, ...]:
+def alarms_of(cloudwatch: Any, configuration: AlarmConfiguration) -> tuple[Alarm, ...]:
     """Read the state of these alarms. None of them fires if they are off."""
     return tuple(
         Alarm(
-            name=one["AlarmName"],
-            firing=one["StateValue"] == "ALARM" and not found.off,
-            reason=one.get("StateReason") or "",
-            off=found.off,
+            name=alarm["AlarmName"],
+            firing=alarm["StateValue"] == "ALARM" and not configuration.off,
+            reason=alarm.get("StateReason") or "",
+            off=configuration.off,
         )
-        for one in described(cloudwatch, found.names)
+        for alarm in described(cloudwatch, configuration.names)
     )

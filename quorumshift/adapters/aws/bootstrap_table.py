@@ -1,4 +1,4 @@
-"""The bootstrap's record, as the one item of a DynamoDB table."""
+"""Stores the bootstrap record as the only item of a DynamoDB table."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ _KEY = {"id": {"S": "bootstrap"}}
 class BootstrapTable:
     """Implements ``ports.BootstrapStore``.
 
-    A refusal is ``Transient`` too: a new role's rights take seconds to arrive, and a table that
-    cannot be read must not keep a running cluster from being reconciled.
+    Even a rejected request raises ``Transient``: a new role's permissions take seconds to apply,
+    and an unreadable table must not prevent a running cluster from being reconciled.
     """
 
     def __init__(self, dynamodb: Any, table: str) -> None:
@@ -29,13 +29,13 @@ class BootstrapTable:
     def read(self) -> BootstrapRecord | None:
         """Read the record, with strong consistency."""
         try:
-            found = self._dynamodb.get_item(TableName=self._table, Key=_KEY, ConsistentRead=True)
+            response = self._dynamodb.get_item(TableName=self._table, Key=_KEY, ConsistentRead=True)
         except ClientError as error:
-            raise self._refused("read", error) from error
-        if "Item" not in found:
+            raise self._build_error("read", error) from error
+        if "Item" not in response:
             return None
         try:
-            return from_json(BootstrapRecord, json.loads(found["Item"]["record"]["S"]))
+            return from_json(BootstrapRecord, json.loads(response["Item"]["record"]["S"]))
         except (KeyError, ValueError) as error:
             raise Transient(
                 f"the bootstrap record in DynamoDB table {self._table} is invalid ({error}). "
@@ -56,9 +56,9 @@ class BootstrapTable:
             self._dynamodb.put_item(TableName=self._table, Item=_KEY | item, **condition)
         except ClientError as error:
             if aws_error_code(error) != "ConditionalCheckFailedException":
-                raise self._refused("write", error) from error
+                raise self._build_error("write", error) from error
 
-    def _refused(self, verb: str, error: ClientError) -> Transient:
+    def _build_error(self, verb: str, error: ClientError) -> Transient:
         return Transient(
             f"cannot {verb} the bootstrap record in DynamoDB table {self._table} ({aws_error_code(error)}: "
             f"{aws_error_message(error)}). If this persists, check that the table and the Lambda function's "

@@ -1,5 +1,4 @@
-"""How long a function waits for AWS: less than it may run, so that it can still report the
-error."""
+"""Limits how long a Lambda function waits for AWS, so that it has time left to report an error."""
 
 from __future__ import annotations
 
@@ -7,10 +6,10 @@ from dataclasses import dataclass
 
 from botocore.config import Config
 
-_LONGEST_PAUSE = 20.0
-_ASKED_FOR = 5.0
+_MAX_BACKOFF_SECONDS = 20.0
+_MAX_RETRY_AFTER_SECONDS = 5.0
 """The most that an answer may add to a pause (header ``x-amz-retry-after``)."""
-_ADDRESSES = 3
+_ADDRESSES_PER_ENDPOINT = 3
 """An endpoint has one address in each zone. If there is no connection, all are tried one by one."""
 
 
@@ -36,11 +35,11 @@ class CallLimits:
 
     def allows(self, attempts: int, waited: float) -> bool:
         """Whether there is time for another try, ``waited`` seconds after the first one began."""
-        return waited + pause(attempts) + self._one_try <= self.longest
+        return waited + pause(attempts) + self._max_attempt_seconds <= self.longest
 
     @property
-    def _one_try(self) -> float:
-        return (_ADDRESSES + 1) * self.connect + self.read
+    def _max_attempt_seconds(self) -> float:
+        return (_ADDRESSES_PER_ENDPOINT + 1) * self.connect + self.read
 
     def config(self) -> Config:
         """Return these limits as a botocore configuration."""
@@ -56,7 +55,7 @@ def pause(attempts: int) -> float:
     """The longest pause after this many tries. botocore's standard mode pauses at most 1, 2, 4 …
     seconds and never more than 20, plus up to 5 seconds if the answer asks for it
     (``botocore.retries.standard.ExponentialBackoff``)."""
-    return min(2.0 ** (attempts - 1), _LONGEST_PAUSE) + _ASKED_FOR
+    return min(2.0 ** (attempts - 1), _MAX_BACKOFF_SECONDS) + _MAX_RETRY_AFTER_SECONDS
 
 
 FUNCTION_LIMITS = CallLimits(connect=2, read=8, tries=3, longest=40)

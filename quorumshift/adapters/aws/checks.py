@@ -38,22 +38,24 @@ class LambdaCheckFunctions:
     def ask(self, function: str, event: Mapping[str, Any], seconds: float) -> Answer:
         """Invoke a check function, and return its result or why there is none."""
         try:
-            answer = self._client(math.ceil(seconds)).invoke(
+            response = self._client(math.ceil(seconds)).invoke(
                 FunctionName=function, Payload=json.dumps(event).encode()
             )
-            text = answer["Payload"].read().decode(errors="replace")
+            text = response["Payload"].read().decode(errors="replace")
         except (BotoCoreError, ClientError, Transient) as problem:
             cause = problem.__cause__ or problem
-            rejected = isinstance(cause, ClientError) and aws_error_code(cause) in _NOT_READY
-            refused = rejected or isinstance(problem, ClientError)  # server errors are Transient
+            not_ready = isinstance(cause, ClientError) and aws_error_code(cause) in _NOT_READY
+            refused = not_ready or isinstance(problem, ClientError)  # server errors are Transient
             reason = shortened(f"could not invoke {function}: {problem}")
-            return Answer(None, reason, never_started=rejected, may_be_running=not refused)
-        if answer.get("FunctionError"):
-            return Answer(None, shortened(f"{function} failed: {': '.join(error(_json(text)))}"))
+            return Answer(None, reason, never_started=not_ready, may_be_running=not refused)
+        if response.get("FunctionError"):
+            return Answer(
+                None, shortened(f"{function} failed: {': '.join(error(_parse_json_or_text(text)))}")
+            )
         return read_answer(text)
 
 
-def _json(text: str) -> Any:
+def _parse_json_or_text(text: str) -> Any:
     try:
         return json.loads(text)
     except ValueError:
@@ -67,29 +69,29 @@ class CloudWatchMetrics:
         self._cloudwatch = cloudwatch
 
     def read(self, metrics: Mapping[str, Metric], since: float, until: float) -> Series:
-        """See ``ports.MetricReader``."""
+        """Read each metric's per-minute values between two epoch times. Raises ``Transient``."""
         names = {f"m{number}": name for number, name in enumerate(metrics)}
-        found: dict[str, dict[float, float]] = {name: {} for name in metrics}
+        series: dict[str, dict[float, float]] = {name: {} for name in metrics}
         for result in paginate(
             self._cloudwatch.get_metric_data,
             "MetricDataResults",
             "NextToken",
-            MetricDataQueries=[_query(id_, metrics[name]) for id_, name in names.items()],
+            MetricDataQueries=[_build_query(id_, metrics[name]) for id_, name in names.items()],
             StartTime=datetime.fromtimestamp(since, UTC),
             EndTime=datetime.fromtimestamp(until, UTC),
         ):
             name, status = names[result["Id"]], result.get("StatusCode")
-            if status not in _READ:  # FILL would take errors that were not read for none
+            if status not in _READ:  # FILL would make unread data look like no errors
                 raise Transient(f"CloudWatch could not read {name}: {status}")
-            times = (at.timestamp() for at in result.get("Timestamps", ()))
-            found[name].update(zip(times, result.get("Values", ()), strict=True))
-        return found
+            times = (time.timestamp() for time in result.get("Timestamps", ()))
+            series[name].update(zip(times, result.get("Values", ()), strict=True))
+        return series
 
 
-def _query(id_: str, metric: Metric) -> dict[str, Any]:
-    which = {
+def _build_query(id_: str, metric: Metric) -> dict[str, Any]:
+    identity = {
         "Namespace": metric.namespace,
         "MetricName": metric.name,
         "Dimensions": [{"Name": name, "Value": value} for name, value in metric.dimensions.items()],
     }
-    return {"Id": id_, "MetricStat": {"Metric": which, "Period": 60, "Stat": metric.statistic}}
+    return {"Id": id_, "MetricStat": {"Metric": identity, "Period": 60, "Stat": metric.statistic}}

@@ -24,11 +24,10 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.call_limits import CallLimits
 
 
-_QUOTED = 80
-"""The most characters of a foreign response that are repeated."""
+_MAX_QUOTED_CHARACTERS = 80
 _HTML = re.compile(rb"\s*<(!doctype\s+html|html)\b", re.IGNORECASE)
-_ROOT = re.compile(rb"\s*(?:<\?xml[^>]*\?>\s*)?<(?:\w+:)?(\w+)")
-_PASSING = frozenset(
+_XML_ROOT = re.compile(rb"\s*(?:<\?xml[^>]*\?>\s*)?<(?:\w+:)?(\w+)")
+_TRANSIENT_CODES = frozenset(
     {
         "InternalError",
         "InternalFailure",
@@ -48,24 +47,25 @@ _PASSING = frozenset(
 ONCE = frozenset({"CreateDeployment", "RegisterTaskDefinition"})
 """Operations that the SDK does not repeat after a lost reply, because AWS would do them twice, or
 refuse the second one. Our own next try first searches for what the earlier one did."""
-_ONCE_WITH = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
-"""Operations not repeated if the request has this. A second deployment would stop the first. A
-second ``Recover`` would run beside the first, and report that nothing was done."""
-_DENIED = frozenset(
+_NON_RETRYABLE_MARKERS = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
+"""Operations that aren't retried if the request body contains these bytes. A second deployment
+would stop the first. A second ``Recover`` would run alongside the first, and report that nothing
+was done."""
+_ACCESS_DENIED_CODES = frozenset(
     {
         *("AccessDenied", "AccessDeniedException", "AuthorizationError", "Forbidden"),
         *("NotAuthorized", "UnauthorizedOperation", "AuthorizationErrorException"),
     }
 )
-_IN_IAM = {
+_IAM_ACTIONS = {
     "lambda:Invoke": "lambda:InvokeFunction",
     "s3:GetPublicAccessBlock": "s3:GetBucketPublicAccessBlock",
 }
 """Operations whose action has another name."""
-_ACTION = "quorumshift.action"
+_ACTION_KEY = "quorumshift.action"
 _NAMED_ACTION = re.compile(r"not authorized to perform: ([a-z0-9-]+:[A-Za-z*]+)")
-_BEGAN = "quorumshift.began"
-_MOST_PAGES = 1000
+_START_TIME_KEY = "quorumshift.began"
+_MAX_PAGES = 1000
 
 
 class AwsResponse(dict[str, Any]):
@@ -89,48 +89,50 @@ def refuse_foreign_responses(
     A response with status 500 or above is left to botocore, which tries again.
     """
     status, body = int(response_dict["status_code"]), response_dict["body"]
-    kind = str(response_dict["headers"].get("content-type") or "")
+    content_type = str(response_dict["headers"].get("content-type") or "")
     if status >= 500:
         return
     if not isinstance(body, bytes):  # a stream that the caller reads
-        fits = not kind.startswith("text/html")
+        is_plausible = not content_type.startswith("text/html")
     elif status >= 300:
-        fits = not _HTML.match(body)
+        is_plausible = not _HTML.match(body)
     else:
-        fits = _fits(operation_model, body)
-    if not fits:
-        said = f": {_quote(body)}" if isinstance(body, bytes) else ""
+        is_plausible = _matches_protocol(operation_model, body)
+    if not is_plausible:
+        excerpt = f": {_quote(body)}" if isinstance(body, bytes) else ""
         raise Transient(
             f"the response to {operation_model.name} did not come from AWS (HTTP {status}, "
-            f"{kind or 'no content type'}{said}). Check your proxy and endpoint settings, then try "
+            f"{content_type or 'no content type'}{excerpt}). Check your proxy and endpoint settings, then try "
             "again"
         )
 
 
-def _fits(operation: Any, body: bytes) -> bool:
+def _matches_protocol(operation: Any, body: bytes) -> bool:
+    """Whether a successful response's body has the format that the service uses."""
     protocol = operation.service_model.resolved_protocol
     if protocol in ("query", "ec2"):
-        root = _ROOT.match(body)
+        root = _XML_ROOT.match(body)
         return root is not None and root[1].decode() == f"{operation.name}Response"
     if protocol not in ("json", "rest-json"):
         return not _HTML.match(body)
     if not body:
-        return not _has_body(operation.output_shape)
+        return not _expects_body(operation.output_shape)
     try:
         return isinstance(json.loads(body), dict)
     except ValueError:
         return False
 
 
-def _has_body(shape: Any) -> bool:
-    """Whether the body holds any member of the response."""
+def _expects_body(shape: Any) -> bool:
+    """Whether a botocore output shape has a field in the body, rather than in a header or the
+    status."""
     members = shape.members.values() if shape else ()
     return any("location" not in member.serialization for member in members)
 
 
 def _quote(body: bytes) -> str:
     text = " ".join(body.decode("utf-8", "replace").split())
-    return repr(text[:_QUOTED]) if text else "nothing"
+    return repr(text[:_MAX_QUOTED_CHARACTERS]) if text else "nothing"
 
 
 class Client:
@@ -147,8 +149,8 @@ class Client:
         limits: CallLimits | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """``make``: builds the botocore client. ``limits``: for each call. ``clock``: in
-        seconds."""
+        """``make`` builds the botocore client. ``limits`` apply to each call, as measured by
+        ``clock`` in seconds."""
         self._make = make
         self._limits = limits
         self._clock = clock
@@ -156,68 +158,76 @@ class Client:
 
     def __getattr__(self, name: str) -> Any:
         if self._made is None:
-            made = self._make()
-            self._listen(made.meta.events, made.meta.service_model.service_id.hyphenize())
-            self._made = made
+            sdk_client = self._make()
+            self._listen(
+                sdk_client.meta.events, sdk_client.meta.service_model.service_id.hyphenize()
+            )
+            self._made = sdk_client
         attribute = getattr(self._made, name)
-        return _translated(name, attribute) if callable(attribute) else attribute
+        return _wrap_operation(name, attribute) if callable(attribute) else attribute
 
     def _listen(self, events: Any, service: str) -> None:
         """Register for botocore's events around a call (``botocore/endpoint.py``)."""
         newer_fields.listen(events)
         events.register(f"before-call.{service}", self._begin)
         events.register(f"before-parse.{service}", refuse_foreign_responses)
-        events.register(f"after-call.{service}", _note_action)
+        events.register(f"after-call.{service}", _add_iam_action)
         events.register_first(f"needs-retry.{service}", self._judge_retry)
 
     def _begin(self, context: dict[str, Any], **_: Any) -> None:
-        context[_BEGAN] = self._clock()
+        context[_START_TIME_KEY] = self._clock()
 
     def _judge_retry(
         self, response: Any, operation: Any, attempts: int, request_dict: dict[str, Any], **_: Any
     ) -> bool | None:
-        """Decide on a retry: ``False`` ends the call; ``None`` leaves it to botocore."""
+        """Return ``False`` to forbid a retry, or ``None`` to let botocore decide.
+
+        A retry is forbidden if time is short, or if AWS may have performed an operation that must
+        not be repeated.
+        """
         refused = response is not None and response[0].status_code < 500
-        if _is_sent_once(operation, request_dict) and not refused:
+        if _is_unsafe_to_repeat(operation, request_dict) and not refused:
             return False
-        waited = self._clock() - request_dict["context"][_BEGAN]
+        waited = self._clock() - request_dict["context"][_START_TIME_KEY]
         if self._limits is not None and not self._limits.allows(attempts, waited):
             return False
         return None
 
 
-def _note_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
-    """Record the IAM action in an error: AWS omits the service, and sometimes the action. A
-    denial gets it into its message too, so that whoever quotes that names it."""
+def _add_iam_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
+    """Add the IAM action to an error response, because AWS omits the service and sometimes the
+    action. For a denial, add it to the message too, which callers quote."""
     if "Error" in parsed:
         service = model.service_model.signing_name
         action = f"{service}:{model.name}"
-        parsed[_ACTION] = _IN_IAM.get(action, action).replace("monitoring:", "cloudwatch:")
+        parsed[_ACTION_KEY] = _IAM_ACTIONS.get(action, action).replace("monitoring:", "cloudwatch:")
         error = parsed["Error"]
-        said = error.get("Message") or ""
-        if error.get("Code") in _DENIED and not _NAMED_ACTION.search(said):
-            error["Message"] = f"{said} ({parsed[_ACTION]} was denied)".strip()
+        message = error.get("Message") or ""
+        if error.get("Code") in _ACCESS_DENIED_CODES and not _NAMED_ACTION.search(message):
+            error["Message"] = f"{message} ({parsed[_ACTION_KEY]} was denied)".strip()
 
 
 def missing_action(error: botocore.exceptions.ClientError) -> str:
-    """The IAM action that the caller was denied; empty: the error is no denial."""
-    if aws_error_code(error) not in _DENIED:
+    """Return the IAM action that was denied, or an empty string for any other error."""
+    if aws_error_code(error) not in _ACCESS_DENIED_CODES:
         return ""
-    named = _NAMED_ACTION.search(aws_error_message(error))
-    return named[1] if named else str(error.response.get(_ACTION, error.operation_name))
+    match = _NAMED_ACTION.search(aws_error_message(error))
+    return match[1] if match else str(error.response.get(_ACTION_KEY, error.operation_name))
 
 
-def _is_sent_once(operation: Any, request: dict[str, Any]) -> bool:
-    word = _ONCE_WITH.get(operation.name)
-    return operation.name in ONCE or (word is not None and word in (request["body"] or b""))
+def _is_unsafe_to_repeat(operation: Any, request: dict[str, Any]) -> bool:
+    marker = _NON_RETRYABLE_MARKERS.get(operation.name)
+    return operation.name in ONCE or (marker is not None and marker in (request["body"] or b""))
 
 
-def _translated(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
+def _wrap_operation(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap an operation so that it raises ``Transient`` for failures that a retry may fix."""
+
     def call(**arguments: Any) -> Any:
         try:
-            answer = operation(**arguments)
+            response = operation(**arguments)
         except botocore.exceptions.ClientError as error:
-            if aws_error_code(error) in _PASSING or _status(error) >= 500:
+            if aws_error_code(error) in _TRANSIENT_CODES or _get_http_status(error) >= 500:
                 raise Transient(f"AWS could not complete {name}: {error}; try again") from error
             raise
         except (
@@ -230,7 +240,7 @@ def _translated(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
             raise Transient(
                 f"cannot parse the AWS response to {name} ({type(error).__name__}); try again"
             ) from error
-        return AwsResponse(name, answer) if isinstance(answer, dict) else answer
+        return AwsResponse(name, response) if isinstance(response, dict) else response
 
     return call
 
@@ -263,20 +273,20 @@ def paginate(
     An empty page is not always the last one; only an answer without a token is. Raises
     ``Transient`` if that answer never comes.
     """
-    for _ in range(_MOST_PAGES):
+    for _ in range(_MAX_PAGES):
         page = operation(**arguments)
         yield from page.get(key, ()) if optional else page[key]
         if not page.get(token):
             return
         arguments[sent_as or token] = page[token]
-    raise Transient(f"AWS returned more than {_MOST_PAGES} pages of {key}; try again")
+    raise Transient(f"AWS returned more than {_MAX_PAGES} pages of {key}; try again")
 
 
-def _status(error: botocore.exceptions.ClientError) -> int:
+def _get_http_status(error: botocore.exceptions.ClientError) -> int:
     return int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode") or 0)
 
 
 def chunks(items: Sequence[str], size: int) -> Iterator[list[str]]:
     """Split ``items`` into lists of at most ``size``."""
-    for at in range(0, len(items), size):
-        yield list(items[at : at + size])
+    for start in range(0, len(items), size):
+        yield list(items[start : start + size])

@@ -1,4 +1,4 @@
-"""Builds an image with CodeBuild."""
+"""Builds an image with CodeBuild. A build's ``mark`` identifies the execution that started it."""
 
 from __future__ import annotations
 
@@ -20,15 +20,14 @@ if TYPE_CHECKING:
     from quorumshift.domain.request.request import Source
 
 _RUNNING = "IN_PROGRESS"
-_MARK = "EXECUTION_MARK"
+_MARK_VARIABLE = "EXECUTION_MARK"
 """The variable of a build that names the execution that waits for it."""
-_DIGEST = "IMAGE_DIGEST"
+_DIGEST_VARIABLE = "IMAGE_DIGEST"
 """The variable that the buildspec exports (infra/deployment/buildspec.py)."""
-_AT_ONCE = 100
-"""The most builds that one call of BatchGetBuilds takes."""
-_NEWEST = 500
+_MAX_BUILDS_PER_CALL = 100
+_MAX_BUILDS_SEARCHED = 500
 _SHA256 = re.compile(r"sha256:[0-9a-f]{64}")
-_ENDED = {
+_STATUS_MESSAGES = {
     "STOPPED": "the build was stopped",
     "TIMED_OUT": "the build timed out",
     "FAULT": "CodeBuild had an internal error; start the deployment again",
@@ -58,7 +57,9 @@ class CodeBuilds:
                 projectName=self._project,
                 sourceVersion=source.commit,
                 idempotencyToken=mark,  # valid for five minutes, longer than our retries
-                environmentVariablesOverride=[{"name": _MARK, "value": mark, "type": "PLAINTEXT"}],
+                environmentVariablesOverride=[
+                    {"name": _MARK_VARIABLE, "value": mark, "type": "PLAINTEXT"}
+                ],
             )
         except ClientError as error:
             raise BuildFailed(
@@ -69,21 +70,22 @@ class CodeBuilds:
 
     def describe(self, build: str) -> BuildStatus:
         """Read the status of a build. Raises ``BuildFailed`` if CodeBuild does not know it."""
-        found = self._codebuild.batch_get_builds(ids=[build])["builds"]
-        if not found:
+        builds = self._codebuild.batch_get_builds(ids=[build])["builds"]
+        if not builds:
             raise BuildFailed(f"CodeBuild build {build} was not found; start the deployment again")
-        status = str(found[0]["buildStatus"])
-        phase, said = _failure(found[0].get("phases") or [])
+        status = str(builds[0]["buildStatus"])
+        phase, message = _find_failed_phase(builds[0].get("phases") or [])
         return BuildStatus(
             id=build,
             running=status == _RUNNING,
             succeeded=status == "SUCCEEDED",
-            commit=str(found[0].get("resolvedSourceVersion") or ""),
-            image=self._image(found[0]),
-            phase=phase or str(found[0].get("currentPhase") or status),
-            said=": ".join(part for part in (_ENDED.get(status), said) if part) or status,
-            log=_log(found[0]),
-            log_tail="" if status in (_RUNNING, "SUCCEEDED") else self._read_output(found[0]),
+            commit=str(builds[0].get("resolvedSourceVersion") or ""),
+            image=self._find_built_image(builds[0]),
+            phase=phase or str(builds[0].get("currentPhase") or status),
+            said=": ".join(part for part in (_STATUS_MESSAGES.get(status), message) if part)
+            or status,
+            log=_choose_log_link(builds[0]),
+            log_tail="" if status in (_RUNNING, "SUCCEEDED") else self._read_output(builds[0]),
         )
 
     def _read_output(self, build: Mapping[str, Any]) -> str:
@@ -104,29 +106,30 @@ class CodeBuilds:
         """
         if not self._project:
             return None
-        for build in self._newest():
-            if build["buildStatus"] == _RUNNING and _mark(build) == mark:
+        for build in self._fetch_recent_builds():
+            if build["buildStatus"] == _RUNNING and _find_mark(build) == mark:
                 self._codebuild.stop_build(id=build["id"])
                 return str(build["id"])
         return None
 
-    def _newest(self) -> Iterator[dict[str, Any]]:
-        listed = paginate(
+    def _fetch_recent_builds(self) -> Iterator[dict[str, Any]]:
+        build_ids = paginate(
             self._codebuild.list_builds_for_project,
             "ids",
             optional=True,
             projectName=self._project,
         )
-        newest = itertools.islice(listed, _NEWEST)
-        while some := list(itertools.islice(newest, _AT_ONCE)):
-            yield from self._codebuild.batch_get_builds(ids=some)["builds"]
+        newest = itertools.islice(build_ids, _MAX_BUILDS_SEARCHED)
+        while batch := list(itertools.islice(newest, _MAX_BUILDS_PER_CALL)):
+            yield from self._codebuild.batch_get_builds(ids=batch)["builds"]
 
-    def _image(self, build: Mapping[str, Any]) -> str:
+    def _find_built_image(self, build: Mapping[str, Any]) -> str:
+        """Return the image's URI, or an empty string if the build exported no valid digest."""
         exported = {
-            each["name"]: each.get("value") or ""
-            for each in build.get("exportedEnvironmentVariables") or []
+            variable["name"]: variable.get("value") or ""
+            for variable in build.get("exportedEnvironmentVariables") or []
         }
-        digest = exported.get(_DIGEST, "")
+        digest = exported.get(_DIGEST_VARIABLE, "")
         return f"{self._repository}@{digest}" if _SHA256.fullmatch(digest) else ""
 
     def require_project(self) -> None:
@@ -138,15 +141,16 @@ class CodeBuilds:
             )
 
     def _check_repository(self, source: Source) -> None:
+        """Raise unless the project exists and builds the requested source repository."""
         self.require_project()
-        found = self._codebuild.batch_get_projects(names=[self._project])["projects"]
-        if not found:
+        projects = self._codebuild.batch_get_projects(names=[self._project])["projects"]
+        if not projects:
             raise BuildFailed(
                 f"CodeBuild project {self._project} was not found; deploy the stack again"
             )
-        location = str((found[0].get("source") or {}).get("location") or "")
-        known = location.removesuffix("/").removesuffix(".git")
-        if not known.lower().endswith("/" + source.repository.lower()):
+        location = str((projects[0].get("source") or {}).get("location") or "")
+        repository_url = location.removesuffix("/").removesuffix(".git")
+        if not repository_url.lower().endswith("/" + source.repository.lower()):
             raise InvalidRequest(
                 f"source.repository: CodeBuild project {self._project} builds "
                 f"{location or 'no repository'}, not {source.repository}; use the project's "
@@ -154,16 +158,19 @@ class CodeBuilds:
             )
 
 
-def _failure(phases: list[dict[str, Any]]) -> tuple[str, str]:
+def _find_failed_phase(phases: list[dict[str, Any]]) -> tuple[str, str]:
+    """Return the first failed phase's name and messages, or two empty strings."""
     for phase in phases:
         if phase.get("phaseStatus") not in (None, "SUCCEEDED", _RUNNING, "QUEUED"):
             contexts = phase.get("contexts") or []
-            said = "; ".join(str(one["message"]) for one in contexts if one.get("message"))
-            return str(phase.get("phaseType")), said
+            message = "; ".join(
+                str(context["message"]) for context in contexts if context.get("message")
+            )
+            return str(phase.get("phaseType")), message
     return "", ""
 
 
-def _log(build: Mapping[str, Any]) -> str:
+def _choose_log_link(build: Mapping[str, Any]) -> str:
     """A link to the log, or to the build's page while there is no log. CodeBuild always gives a
     link to the log, but it leads nowhere until the log exists (API reference, LogsLocation)."""
     logs = build.get("logs") or {}
@@ -172,6 +179,8 @@ def _log(build: Mapping[str, Any]) -> str:
     return build_page(str(build.get("arn") or ""))
 
 
-def _mark(build: Mapping[str, Any]) -> str | None:
+def _find_mark(build: Mapping[str, Any]) -> str | None:
     variables = (build.get("environment") or {}).get("environmentVariables") or []
-    return next((each["value"] for each in variables if each["name"] == _MARK), None)
+    return next(
+        (variable["value"] for variable in variables if variable["name"] == _MARK_VARIABLE), None
+    )

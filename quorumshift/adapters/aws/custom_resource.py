@@ -13,24 +13,24 @@ _DELETING = ("DELETE_IN_PROGRESS", "ROLLBACK_IN_PROGRESS")
 
 
 def is_being_deleted(cloudformation: Any, stack: str) -> bool:
-    """Whether the whole stack goes. A resource also gets a ``Delete`` from an update that removes
-    it, and from the rollback of an update that added it."""
-    return _status(cloudformation, stack) in _DELETING
+    """Whether the whole stack is being deleted. A resource also gets a ``Delete`` from an update
+    that removes it, and from the rollback of an update that added it."""
+    return _read_stack_status(cloudformation, stack) in _DELETING
 
 
 def is_being_created(cloudformation: Any, stack: str) -> bool:
     """Whether the whole stack is new. An update that adds a resource sends ``Create`` too."""
-    return _status(cloudformation, stack) == "CREATE_IN_PROGRESS"
+    return _read_stack_status(cloudformation, stack) == "CREATE_IN_PROGRESS"
 
 
 def is_rolling_back(cloudformation: Any, stack: str) -> bool:
     """Whether an update is being undone. That sends ``Update`` too."""
-    return _status(cloudformation, stack) == "UPDATE_ROLLBACK_IN_PROGRESS"
+    return _read_stack_status(cloudformation, stack) == "UPDATE_ROLLBACK_IN_PROGRESS"
 
 
-def _status(cloudformation: Any, stack: str) -> str:
-    (found,) = cloudformation.describe_stacks(StackName=stack)["Stacks"]
-    return str(found["StackStatus"])
+def _read_stack_status(cloudformation: Any, stack: str) -> str:
+    (description,) = cloudformation.describe_stacks(StackName=stack)["Stacks"]
+    return str(description["StackStatus"])
 
 
 def answer(request: Mapping[str, Any], failure: str) -> None:

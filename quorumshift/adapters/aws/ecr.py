@@ -1,4 +1,4 @@
-"""Container images in ECR: tags become digests."""
+"""Resolves image tags to digests in ECR, and checks which images may be deployed."""
 
 from __future__ import annotations
 
@@ -24,24 +24,26 @@ from quorumshift.domain.request.images import (
 )
 from quorumshift.domain.request.request import ImageReference, parse_image
 
-_INDEXES = [
+_INDEX_MEDIA_TYPES = [
     "application/vnd.oci.image.index.v1+json",
     "application/vnd.docker.distribution.manifest.list.v2+json",
 ]
 
 
 def tags_of(ecr: Any, region: str, image: str) -> list[str]:
-    """Return the tags that an image has now, if it is in this region's ECR and only a digest names
-    it."""
+    """Return the current tags of an image that's referenced only by digest. The list is empty for
+    other references, and for images outside this region's ECR."""
     repository, _, digest = image.partition("@")
     host, _, name = repository.partition("/")
     registry = private_registry(host)
     if not digest or ":" in name or registry is None or registry.region != region:
         return []
-    found = ecr.describe_images(
+    response = ecr.describe_images(
         registryId=registry.account, repositoryName=name, imageIds=[{"imageDigest": digest}]
     )
-    return sorted(tag for details in found["imageDetails"] for tag in details.get("imageTags", ()))
+    return sorted(
+        tag for details in response["imageDetails"] for tag in details.get("imageTags", ())
+    )
 
 
 class EcrImages:
@@ -67,59 +69,63 @@ class EcrImages:
         Raises ``InvalidRequest`` if the image does not exist or is archived, if its repository is
         not allowed, or if that repository cannot be asked for the digest of a tag.
         """
-        asked = as_pulled(image) if self._means_hub(image) else complete(image, self._own)
-        self._refuse(asked, image)
-        if not is_own(asked, self._own):
+        reference = (
+            as_pulled(image) if self._refers_to_docker_hub(image) else complete(image, self._own)
+        )
+        self._require_allowed(reference, image)
+        if not is_own(reference, self._own):
             return image
-        return f"{asked.registry}/{asked.name}@{self._digest(image, asked)}"
+        return f"{reference.registry}/{reference.name}@{self._fetch_digest(image, reference)}"
 
     def can_look_up(self, image: str) -> bool:
-        """Whether this image of a task definition is of the service's own repository."""
+        """Whether a task definition's image is in the service's own repository."""
         return is_own(as_pulled(with_tag(image)), self._own)
 
     def check(self, image: str) -> None:
         """Raises ``InvalidRequest`` if this image of a task definition may not be deployed, or has
         no digest by which :meth:`runs` could recognise it."""
-        asked = self._parse(image)
-        self._refuse(asked, image)
-        if is_own(asked, self._own):
-            self._digest(image, asked)
+        reference = self._parse(image)
+        self._require_allowed(reference, image)
+        if is_own(reference, self._own):
+            self._fetch_digest(image, reference)
 
     def runs(self, image: str, digest: str) -> bool:
-        """Whether a task whose task definition names ``image`` may run ``digest`` (empty: not
-        known).
+        """Whether a task's ``digest`` (empty if unknown) matches its task definition's ``image``.
 
-        For an image with several platforms, ECS may report the digest of the platform that runs. If
-        the reference has a digest itself, nothing else can have been pulled, because the runtime
-        checks it. So the answer is yes when the platforms cannot be looked up.
+        For a multi-platform image, ECS may report one platform's digest. If the digest is unknown
+        or the image is in another repository, only a reference with a digest matches: the runtime
+        verifies it, so nothing else can have been pulled.
         """
-        asked = self._parse(image)
-        if not digest or not is_own(asked, self._own):
-            return bool(asked.digest)
-        wanted = asked.digest or self._digest(image, asked)
-        return digest == wanted or digest in self._platforms(asked, wanted)
+        reference = self._parse(image)
+        if not digest or not is_own(reference, self._own):
+            return bool(reference.digest)
+        expected_digest = reference.digest or self._fetch_digest(image, reference)
+        return digest == expected_digest or digest in self._fetch_platform_digests(
+            reference, expected_digest
+        )
 
     def can_move(self, image: str) -> bool:
-        """Whether a push can move the tag of this image; yes if that cannot be looked up."""
+        """Whether the image's tag is mutable. Assume that it is if ECR can't be queried."""
         try:
-            asked = as_pulled(image)
-            if not is_own(asked, self._own):
+            reference = as_pulled(image)
+            if not is_own(reference, self._own):
                 return True
-            which = self._repository(asked)
-            names = [which.pop("repositoryName")]
-            (found,) = self._ecr.describe_repositories(repositoryNames=names, **which)[
+            arguments = self._repository(reference)
+            names = [arguments.pop("repositoryName")]
+            (repository,) = self._ecr.describe_repositories(repositoryNames=names, **arguments)[
                 "repositories"
             ]
         except (InvalidRequest, ClientError):
             return True
         exclusions = [
-            one["filter"] for one in found.get("imageTagMutabilityExclusionFilters") or ()
+            exclusion["filter"]
+            for exclusion in repository.get("imageTagMutabilityExclusionFilters") or ()
         ]
-        return is_mutable(asked.tag, str(found.get("imageTagMutability")), exclusions)
+        return is_mutable(reference.tag, str(repository.get("imageTagMutability")), exclusions)
 
-    def _means_hub(self, image: str) -> bool:
-        """A service is often named after its official image. If it has a repository of that name,
-        the name means that one."""
+    def _refers_to_docker_hub(self, image: str) -> bool:
+        """Whether the reference means an allowed Docker Hub image. A service is often named after
+        its official image, so its own ECR repository of that name takes precedence if it exists."""
         if not is_allowed_on_hub(image, self._allow):
             return False
         if (name := parse_image(image).name) != self._own.partition("/")[2]:
@@ -135,15 +141,19 @@ class EcrImages:
     def _parse(self, image: str) -> ImageReference:
         return as_pulled(with_tag(image) if self._any_tag else image)
 
-    def _refuse(self, asked: ImageReference, image: str) -> None:
-        refuse_stranger(asked, image, self._own, self._allow)
+    def _require_allowed(self, reference: ImageReference, image: str) -> None:
+        """Raise ``InvalidRequest`` if the repository isn't allowed, or a required digest is
+        missing."""
+        refuse_stranger(reference, image, self._own, self._allow)
         if not self._any_tag:
-            refuse_unpinned(asked, image, self._own)
+            refuse_unpinned(reference, image, self._own)
 
-    def _digest(self, image: str, asked: ImageReference) -> str:
-        wanted = {"imageDigest": asked.digest} if asked.digest else {"imageTag": asked.tag}
+    def _fetch_digest(self, image: str, reference: ImageReference) -> str:
+        image_id = (
+            {"imageDigest": reference.digest} if reference.digest else {"imageTag": reference.tag}
+        )
         try:
-            found = self._ecr.describe_images(**self._repository(asked), imageIds=[wanted])[
+            details = self._ecr.describe_images(**self._repository(reference), imageIds=[image_id])[
                 "imageDetails"
             ]
         except ClientError as error:
@@ -152,35 +162,41 @@ class EcrImages:
                 "RepositoryNotFoundException",
             ):
                 raise
-            found = []
-        if not found:
+            details = []
+        if not details:
             raise InvalidRequest(
-                f"image: {image!r} was not found in repository {asked.name}; push the image first, "
+                f"image: {image!r} was not found in repository {reference.name}; push the image first, "
                 "or use an existing tag"
             )
-        digest = str(found[0]["imageDigest"])
-        refuse_archived(asked, image, digest, str(found[0].get("imageStatus") or ""))
+        digest = str(details[0]["imageDigest"])
+        refuse_archived(reference, image, digest, str(details[0].get("imageStatus") or ""))
         return digest
 
-    def _platforms(self, asked: ImageReference, index: str) -> set[str]:
-        """The digests that an index lists; none for a single image, or with the IAM policy of
-        0.1.0. The image then counts as another one, which is the safe side."""
+    def _fetch_platform_digests(self, reference: ImageReference, index: str) -> set[str]:
+        """Return the digests in a multi-platform image's index.
+
+        The set is empty for a single image, or if access is denied, as with the IAM policy of
+        0.1.0. The caller then treats the image as different, which is the safe assumption.
+        """
         try:
-            found = self._ecr.batch_get_image(
-                **self._repository(asked),
+            images = self._ecr.batch_get_image(
+                **self._repository(reference),
                 imageIds=[{"imageDigest": index}],
-                acceptedMediaTypes=_INDEXES,
+                acceptedMediaTypes=_INDEX_MEDIA_TYPES,
             )["images"]
         except ClientError as error:
             if aws_error_code(error) != "AccessDeniedException":
                 raise
-            found = []
-        manifests = [json.loads(one["imageManifest"]) for one in found]
+            images = []
+        manifests = [json.loads(image["imageManifest"]) for image in images]
         return {
-            str(part["digest"]) for one in manifests for part in one.get("manifests") or () if part
+            str(part["digest"])
+            for manifest in manifests
+            for part in manifest.get("manifests") or ()
+            if part
         }
 
-    def _repository(self, asked: ImageReference) -> dict[str, str]:
-        private = private_registry(asked.registry)
+    def _repository(self, reference: ImageReference) -> dict[str, str]:
+        private = private_registry(reference.registry)
         account = {"registryId": private.account} if private else {}
-        return {"repositoryName": asked.name, **account}
+        return {"repositoryName": reference.name, **account}

@@ -31,14 +31,14 @@ _INACTIVE = (
 )
 """Lambda has not run the function, because nobody had called it for 14 days. The call wakes it
 (Lambda Developer Guide, "Lambda function states"; for the first name boto3's issue 3788)."""
-_WAKES_SECONDS = 600.0
+_MAX_REACTIVATION_SECONDS = 600.0
 _PAUSE_SECONDS = 5.0
 
 
 def error(response: Any) -> tuple[str, str]:
     """Return the name and the text of the error in a function's response, without the traceback."""
-    about = response if isinstance(response, dict) else {}
-    return about.get("errorType") or "unknown error", about.get("errorMessage") or str(response)
+    fields = response if isinstance(response, dict) else {}
+    return fields.get("errorType") or "unknown error", fields.get("errorMessage") or str(response)
 
 
 def call(lambdas: Any, names: Names, function: str, request: str) -> Any:
@@ -46,24 +46,24 @@ def call(lambdas: Any, names: Names, function: str, request: str) -> Any:
     Raises ``ObservationFailed``."""
     name = names.function(function)
     with readable_errors(names):
-        answer = lambdas.invoke(FunctionName=name, Payload=request.encode())
-        payload = answer["Payload"].read()
+        invocation = lambdas.invoke(FunctionName=name, Payload=request.encode())
+        payload = invocation["Payload"].read()
     try:
         response = json.loads(payload)
     except ValueError:
         raise ObservationFailed(f"{name} returned invalid JSON: {one_line(payload)}") from None
-    if answer.get("FunctionError"):
-        raise ObservationFailed(_failed(name, response))
+    if invocation.get("FunctionError"):
+        raise ObservationFailed(_describe_failure(name, response))
     return response
 
 
 def call_and_wait(
     lambdas: Any, names: Names, function: str, request: str, tell: Callable[[str], None]
 ) -> Any:
-    """Like :func:`call`, but waits up to ten minutes for a function that Lambda has made inactive.
-    ``tell``: notifies the operator of the wait."""
+    """Like :func:`invoke_function`, but wait up to ten minutes for Lambda to reactivate an idle
+    function. ``tell`` notifies the operator of the wait."""
     time = clock.SystemClock()
-    deadline, notified = time.now() + _WAKES_SECONDS, False
+    deadline, notified = time.now() + _MAX_REACTIVATION_SECONDS, False
     while True:
         try:
             return call(lambdas, names, function, request)
@@ -80,7 +80,7 @@ def call_and_wait(
 
 
 def error_code(cause: BaseException | None) -> str:
-    """The code with which Lambda refused a call; empty: it did not."""
+    """Return the AWS error code in an exception's chain of causes, or an empty string."""
     while cause is not None and not isinstance(cause, ClientError):
         cause = cause.__cause__
     return aws_error_code(cause) if isinstance(cause, ClientError) else ""
@@ -94,7 +94,7 @@ def other_version(function: str, error: ValueError) -> ObservationFailed:
     )
 
 
-def _failed(function: str, response: Any) -> str:
+def _describe_failure(function: str, response: Any) -> str:
     kind, text = error(response)
     return (
         f"Lambda function {function} failed with {kind}: {one_line(text)}; see log group "
@@ -130,21 +130,22 @@ class ObserveFunction:
             return None if active is None else self._deployments.describe(active).undoes or active
 
     def look(self, deployment: str | None, *, compare: bool = False) -> ClusterState:
-        """Observe the cluster once. ``compare``: also compare the members' copies. Raises
+        """Observe the cluster once. With ``compare``, also compare the members' data. Raises
         ``ObservationFailed``."""
         request = HandoverInput(deployment or "").text()
         if compare:
             request = json.dumps({**json.loads(request), COMPARE: True})
-        answer = self._call(request)
+        response = self._call(request)
         try:
-            look = parse_cluster_state(answer)
+            state = parse_cluster_state(response)
         except ValueError as error:
             raise other_version(OBSERVE, error) from None
-        self.release = look.release or unnumbered(answer)
-        return replace(look, release=self.release)
+        self.release = state.release or unnumbered(response)
+        return replace(state, release=self.release)
 
     def read_variables(self) -> dict[str, Any]:
-        """Return the function's settings, or nothing up to 0.6.0. Raises ``ObservationFailed``."""
+        """Return the function's settings, which are empty for stacks up to 0.6.0. Raises
+        ``ObservationFailed``."""
         request = {**json.loads(HandoverInput("").text()), VARIABLES: True}
         return dict(get_mapping(self._call(json.dumps(request)), VARIABLES))
 
@@ -181,18 +182,18 @@ class RecoverFunction:
         now = datetime.now(UTC)
         name = snapshot_name(f"{now:%H%M%S}", address)
         request = {"execution": {"name": name, "startTime": now.isoformat()}, "address": address}
-        answer = self._call(SAVE_SNAPSHOT, json.dumps(request))
-        return str(answer["location"])
+        response = self._call(SAVE_SNAPSHOT, json.dumps(request))
+        return str(response["location"])
 
     def recover(self, way: str) -> Recovered:
-        """Run this recovery (``RecoveryPlan.way``), if it is still the only one. Raises
-        ``ObservationFailed``."""
-        # An older function knows only a member, under the second name.
+        """Run the recovery method from :meth:`plan` (``RecoveryPlan.way``), if it's still the only
+        option. Raises ``ObservationFailed``."""
+        # An older function only accepts a member's ID, as "raftId".
         return self._recover({"way": way, "raftId": way})
 
     def _recover(self, request: dict[str, str]) -> Recovered:
         try:
-            answer = self._call(RECOVER, json.dumps(request | self._choice))
+            response = self._call(RECOVER, json.dumps(request | self._choice))
         except ObservationFailed as failure:
             if error_code(failure) != "TooManyRequestsException":
                 raise
@@ -203,7 +204,7 @@ class RecoverFunction:
                 "recovery takes up to 15 minutes)"
             ) from failure
         try:
-            return from_json(Recovered, answer)
+            return from_json(Recovered, response)
         except ValueError as error:
             raise other_version(RECOVER, error) from None
 

@@ -1,7 +1,7 @@
-"""Finds the guards that are installed in a region, and reads what each one guards.
+"""Finds the guards that are installed in a region, and reads which services they guard.
 
-The variables of its functions say that in every release. A newer stack also keeps its whole
-configuration.
+In every release, the Lambda functions' environment variables identify the services. Newer stacks
+also store the whole configuration in their template.
 """
 
 from __future__ import annotations
@@ -22,16 +22,16 @@ from quorumshift.states import OBSERVE
 
 Json = Mapping[str, Any]
 WORKERS = 10
-"""So many connections a client of botocore keeps."""
+"""Matches the size of a botocore client's connection pool."""
 _OUR_TAGS = {"service", "environment", "Name"}
 
 
 @dataclass(frozen=True, slots=True)
 class InstalledGuard:
-    """A guard, as far as one call tells.
+    """An installed guard. Which fields are set depends on the AWS call that found it.
 
     ``name``: its ``service.name``.
-    ``variables``: those of its functions.
+    ``variables``: its Lambda functions' environment variables.
     ``release``: its version.
     ``stored``: its configuration, as ``as_stored`` wrote it.
     ``in_own_app``: it is a construct in the team's own CDK app.
@@ -48,27 +48,27 @@ class InstalledGuard:
     @property
     def cluster(self) -> str:
         """The ECS cluster."""
-        return self._variable("CLUSTER")
+        return self._get_variable("CLUSTER")
 
     @property
     def services(self) -> tuple[str, ...]:
         """The ECS services that run its nodes."""
-        return tuple((self._variable("SERVICES") or self._variable("SERVICE")).split())
+        return tuple((self._get_variable("SERVICES") or self._get_variable("SERVICE")).split())
 
     @property
     def by_guard(self) -> bool:
         """Its ``names.by_guard``."""
-        return bool(self._variable("GUARD"))
+        return bool(self._get_variable("GUARD"))
 
     @property
     def by_region(self) -> bool:
         """Its ``names.by_region``. A variable that has its default is left out."""
-        return bool(self._variable("BY_REGION"))
+        return bool(self._get_variable("BY_REGION"))
 
     @property
     def store(self) -> str:
-        """See ``Names.store``."""
-        return self._variable("GUARD") or self._variable("SERVICE")
+        """The name under which the guard stores its state (``Names.store``)."""
+        return self._get_variable("GUARD") or self._get_variable("SERVICE")
 
     @property
     def place(self) -> str:
@@ -79,12 +79,12 @@ class InstalledGuard:
         """Whether it guards one of these services."""
         return cluster == self.cluster and not {*services}.isdisjoint(self.services)
 
-    def _variable(self, name: str) -> str:
+    def _get_variable(self, name: str) -> str:
         return str(self.variables.get(PREFIX + name, ""))
 
 
 def read_guard(cloudformation: Any, name: str) -> InstalledGuard | None:
-    """Read one guard from its template; ``None``: no stack of ours has that name."""
+    """Read a guard from its stack's template, or return ``None`` if we have no such stack."""
     try:
         template = cloudformation.get_template(StackName=Names(name).stack)["TemplateBody"]
     except ClientError as error:
@@ -95,71 +95,78 @@ def read_guard(cloudformation: Any, name: str) -> InstalledGuard | None:
 
 
 def guard_in(template: Json, name: str) -> InstalledGuard | None:
-    """Return the guard that a template describes."""
+    """Return the guard that a template describes, or ``None`` if it has no ``Observe`` function."""
     resources = get_mapping(template, "Resources")
-    properties = [get_mapping(one, "Properties") for one in resources.values()]
+    properties = [get_mapping(resource, "Properties") for resource in resources.values()]
     observe = Names(name).function(OBSERVE)
-    function = next((one for one in properties if one.get("FunctionName") == observe), None)
+    function = next((entry for entry in properties if entry.get("FunctionName") == observe), None)
     if function is None:
         return None
-    notes = [get_mapping(one, "Metadata") for one in resources.values()]
-    blue_green = (one.get(STORED_BLUE_GREEN) for one in notes)
-    kept = next((one for one in notes if STORED in one), None)
+    metadata = [get_mapping(resource, "Metadata") for resource in resources.values()]
+    blue_green = (entry.get(STORED_BLUE_GREEN) for entry in metadata)
+    config_metadata = next((entry for entry in metadata if STORED in entry), None)
     return InstalledGuard(
         name,
         get_mapping(get_mapping(function, "Environment"), "Variables"),
-        stored=kept[STORED] if kept else "",
-        in_own_app="/" in kept[PLACE] if kept else _looks_nested(resources, name),
-        stored_blue_green=next((one for one in blue_green if isinstance(one, str)), ""),
+        stored=config_metadata[STORED] if config_metadata else "",
+        in_own_app="/" in config_metadata[PLACE]
+        if config_metadata
+        else _looks_nested(resources, name),
+        stored_blue_green=next((value for value in blue_green if isinstance(value, str)), ""),
     )
 
 
 def _looks_nested(resources: Json, name: str) -> bool:
-    """An earlier release does not say where its stack is in the app. But the CDK writes that path
-    into the ids of rules and permissions, and the team's tags onto the resources."""
+    """Guess whether the stack is part of the team's own CDK app, which earlier releases don't
+    record. The CDK writes the construct path into the IDs of rules and permissions, and adds the
+    team's tags to the resources."""
     nested = re.compile(rf"(?:from|AllowEventRule)\w+{name.replace('-', '')}deployment")
-    lists = (get_mapping(one, "Properties").get("Tags") for one in resources.values())
-    tags = {tag["Key"] for one in lists if isinstance(one, list) for tag in one}
+    tag_lists = (get_mapping(resource, "Properties").get("Tags") for resource in resources.values())
+    tags = {tag["Key"] for tag_list in tag_lists if isinstance(tag_list, list) for tag in tag_list}
     return any(map(nested.search, resources)) or bool(tags - _OUR_TAGS)
 
 
 def every_guard(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
-    """Return the guards of the region by name. CloudFormation allows few calls a second, so Lambda
-    is asked for the variables. A guard whose function does not exist has none."""
+    """List the region's guards, sorted by name. The variables come from Lambda because
+    CloudFormation's rate limit is low, and are empty if the function doesn't exist."""
 
     def read(stack: Json) -> InstalledGuard:
         name = stack["StackName"].removesuffix(Names("").stack)
-        outputs = {one["OutputKey"]: one["OutputValue"] for one in stack.get("Outputs", ())}
+        outputs = {
+            output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", ())
+        }
         release = outputs.get("DeploymentVersion", "")
-        return InstalledGuard(name, _variables(lambdas, name), release)
+        return InstalledGuard(name, _fetch_variables(lambdas, name), release)
 
     with ThreadPoolExecutor(WORKERS) as pool:
-        return sorted(pool.map(read, _stacks(cloudformation)), key=lambda one: one.name)
+        return sorted(
+            pool.map(read, _list_guard_stacks(cloudformation)), key=lambda guard: guard.name
+        )
 
 
-def _stacks(cloudformation: Any) -> Iterator[Json]:
+def _list_guard_stacks(cloudformation: Any) -> Iterator[Json]:
     for stack in paginate(cloudformation.describe_stacks, "Stacks", "NextToken"):
         if stack.get("Description", "").endswith(f": {GUARDS}"):
             yield stack
 
 
-def _variables(lambdas: Any, name: str) -> Json:
+def _fetch_variables(lambdas: Any, name: str) -> Json:
     try:
-        found = lambdas.get_function(FunctionName=Names(name).function(OBSERVE))["Configuration"]
+        function = lambdas.get_function(FunctionName=Names(name).function(OBSERVE))["Configuration"]
     except ClientError as error:
         if aws_error_code(error) == "ResourceNotFoundException":
             return {}
         raise
-    return get_mapping(get_mapping(found, "Environment"), "Variables")
+    return get_mapping(get_mapping(function, "Environment"), "Variables")
 
 
 def has_services(ecs: Any, guard: InstalledGuard) -> bool:
-    """Whether one of its services still exists. If we may not ask, it is taken to."""
+    """Whether any of the guard's services still exists. Assume so if ECS denies the request."""
     try:
         pages = (
-            ecs.describe_services(cluster=guard.cluster, services=some)["services"]
-            for some in chunks(guard.services, 10)
+            ecs.describe_services(cluster=guard.cluster, services=batch)["services"]
+            for batch in chunks(guard.services, 10)
         )
-        return any(one.get("status") == "ACTIVE" for page in pages for one in page)
+        return any(service.get("status") == "ACTIVE" for page in pages for service in page)
     except ClientError as error:
         return aws_error_code(error) != "ClusterNotFoundException"

@@ -1,8 +1,8 @@
-"""Fails a first installation whose functions cannot reach ECS or the nodes: it would lock nothing.
-Also fails the update that adds the table, if they cannot reach that.
+"""Checks that a new guard can reach ECS and the nodes, since it would otherwise lock nothing. The
+update that adds the DynamoDB table checks access to the table too.
 
-A function without a route to AWS could not even answer CloudFormation. So one outside the VPC asks
-one that is inside.
+A Lambda function without a route to AWS couldn't even respond to CloudFormation, so these checks
+run outside the VPC and invoke a function inside it.
 """
 
 from __future__ import annotations
@@ -23,40 +23,45 @@ from quorumshift.names import FIRST, MIGRATE
 from quorumshift.ports.system import Clock
 
 _PAUSE_SECONDS = 5.0
-_NO_ROUTE = (Transient.__name__, "Sandbox.Timedout", error(None)[0])
+_NO_ROUTE_ERRORS = (Transient.__name__, "Sandbox.Timedout", error(None)[0])
 
 
 def why_unreached(lambdas: Any, function: str, clock: Clock, seconds: int, *, nodes: bool) -> str:
-    """Say what ``function`` cannot reach in time; empty: it reaches all. ``nodes``: they run
-    already, so a majority must answer. One that is down must not leave the others unguarded."""
-    until = clock.now() + seconds
-    while (why := _ask(lambdas, function, nodes=nodes)) and clock.now() < until:
+    """Retry ``function`` for ``seconds``, and describe what it can't reach, or return an empty
+    string.
+
+    Set ``nodes`` if the nodes are already running. Only a majority must respond, so that one failed
+    node doesn't leave the others unguarded.
+    """
+    deadline = clock.now() + seconds
+    while (problem := _ask(lambdas, function, nodes=nodes)) and clock.now() < deadline:
         clock.sleep(_PAUSE_SECONDS)
-    return why
+    return problem
 
 
 def why_not_migrated(
     lambdas: Any, function: str, clock: Clock, seconds: int, *, first: bool = False
 ) -> str:
-    """Have ``function`` fill the guard's table. Say why it cannot in time; empty: it has.
-    ``first``: the stack is new."""
-    until = clock.now() + seconds
+    """Have ``function`` fill the guard's table, retrying for ``seconds``. Return the last problem,
+    or an empty string on success. ``first`` means that the stack is new."""
+    deadline = clock.now() + seconds
     while (
-        why := _migrate(lambdas, function, {MIGRATE: True, FIRST: first})
-    ) and clock.now() < until:
+        problem := _try_migration(lambdas, function, {MIGRATE: True, FIRST: first})
+    ) and clock.now() < deadline:
         clock.sleep(_PAUSE_SECONDS)
-    return why
+    return problem
 
 
-def _migrate(lambdas: Any, function: str, event: dict[str, bool]) -> str:
+def _try_migration(lambdas: Any, function: str, event: dict[str, bool]) -> str:
+    """Invoke the migration once, and return the problem or an empty string."""
     try:
-        answer = lambdas.invoke(FunctionName=function, Payload=json.dumps(event).encode())
+        invocation = lambdas.invoke(FunctionName=function, Payload=json.dumps(event).encode())
     except (ClientError, Transient) as refusal:
-        said = aws_error_message(refusal) if isinstance(refusal, ClientError) else refusal
-        return f"Could not invoke Lambda function {function}: {said}"
-    if not answer.get("FunctionError"):
+        message = aws_error_message(refusal) if isinstance(refusal, ClientError) else refusal
+        return f"Could not invoke Lambda function {function}: {message}"
+    if not invocation.get("FunctionError"):
         return ""
-    _, text = error(json.loads(answer["Payload"].read()))
+    _, text = error(json.loads(invocation["Payload"].read()))
     if "DynamoDB" not in text:
         return f"Cannot migrate the guard's records: {text[:400]}"
     return (
@@ -67,15 +72,18 @@ def _migrate(lambdas: Any, function: str, event: dict[str, bool]) -> str:
 
 
 def _ask(lambdas: Any, function: str, *, nodes: bool) -> str:
+    """Observe the cluster once through ``function``, and return the problem or an empty string."""
     try:
-        answer = lambdas.invoke(FunctionName=function, Payload=HandoverInput("").text().encode())
+        invocation = lambdas.invoke(
+            FunctionName=function, Payload=HandoverInput("").text().encode()
+        )
     except (ClientError, Transient) as refusal:
-        said = aws_error_message(refusal) if isinstance(refusal, ClientError) else refusal
-        return f"Could not invoke Lambda function {function}: {said}"
-    response = json.loads(answer["Payload"].read())
-    if answer.get("FunctionError"):
+        message = aws_error_message(refusal) if isinstance(refusal, ClientError) else refusal
+        return f"Could not invoke Lambda function {function}: {message}"
+    response = json.loads(invocation["Payload"].read())
+    if invocation.get("FunctionError"):
         kind, text = error(response)
-        if kind in _NO_ROUTE:
+        if kind in _NO_ROUTE_ERRORS:
             return (
                 f"The guard's Lambda functions cannot reach the AWS APIs ({text[:300]}). They have "
                 "no public IP address, so the subnets in adopt.private_subnets need a NAT gateway "

@@ -72,19 +72,19 @@ def keep_revision(ecs: Any, properties: Json) -> None:
 
 def _find_live_revision(ecs: Any, properties: Json) -> str | None:
     try:
-        found = ecs.describe_services(
+        response = ecs.describe_services(
             cluster=properties["Cluster"], services=[properties["Service"]]
         )
     except ecs.exceptions.ClusterNotFoundException:
         return None
-    active = (service for service in found["services"] if service["status"] == "ACTIVE")
+    active = (service for service in response["services"] if service["status"] == "ACTIVE")
     return next((service["taskDefinition"] for service in active), None)
 
 
 def _describe(ecs: Any, name: str) -> tuple[Json, dict[str, str]]:
-    found = ecs.describe_task_definition(taskDefinition=name, include=["TAGS"])
-    tags = (tag for tag in found.get("tags", ()) if not tag["key"].startswith("aws:"))
-    return found["taskDefinition"], {tag["key"]: tag.get("value", "") for tag in tags}
+    response = ecs.describe_task_definition(taskDefinition=name, include=["TAGS"])
+    tags = (tag for tag in response.get("tags", ()) if not tag["key"].startswith("aws:"))
+    return response["taskDefinition"], {tag["key"]: tag.get("value", "") for tag in tags}
 
 
 def _read_digests(ecs: Any, properties: Json, revision: str) -> dict[str, str]:

@@ -24,39 +24,48 @@ Json = dict[str, Any]
 
 
 def handler(event: Json, context: object) -> None:
-    """Answer CloudFormation, whatever happens: without an answer it waits."""
-    wanted, known = event["ResourceProperties"], event.get("PhysicalResourceId", "none")
-    digest = hashlib.sha256(json.dumps(wanted, sort_keys=True).encode()).hexdigest()
+    """Reject the update if it would reset the weights. Always respond, or CloudFormation would
+    wait."""
+    properties, physical_id = event["ResourceProperties"], event.get("PhysicalResourceId", "none")
+    digest = hashlib.sha256(json.dumps(properties, sort_keys=True).encode()).hexdigest()
     refusal = ""
-    if event["RequestType"] != "Delete" and digest != known:
+    if event["RequestType"] != "Delete" and digest != physical_id:
         try:
             elbv2 = botocore.session.get_session().create_client("elbv2")
-            refusal = find_refusal(elbv2, wanted, first=event["RequestType"] == "Create")
+            refusal = find_refusal(elbv2, properties, first=event["RequestType"] == "Create")
         except Exception as error:  # noqa: BLE001 # unknown weights must not be reset either
             refusal = (
                 f"Cannot read the listeners' target group weights: {str(error)[:500]}. Try again."
             )
-        known = known if refusal else digest
-    answer = {
+        physical_id = physical_id if refusal else digest
+    response = {
         **{key: event[key] for key in ("StackId", "RequestId", "LogicalResourceId")},
         "Status": "FAILED" if refusal else "SUCCESS",
         "Reason": refusal,
-        "PhysicalResourceId": known,
+        "PhysicalResourceId": physical_id,
     }
     # The URL is signed for an empty content type.
     request = urllib.request.Request(
-        event["ResponseURL"], json.dumps(answer).encode(), {"Content-Type": ""}, method="PUT"
+        event["ResponseURL"], json.dumps(response).encode(), {"Content-Type": ""}, method="PUT"
     )
     urllib.request.urlopen(request, timeout=20).close()
 
 
-def find_refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
-    """Why to refuse the update. ``first``: no guard existed, so only listeners show a change."""
-    (green,) = elbv2.describe_target_groups(TargetGroupArns=[wanted["Green"]])["TargetGroups"]
-    routes = [one for arn in green.get("LoadBalancerArns", ()) for one in _routes(elbv2, arn)]
-    serves = any(_weight(action, wanted["Green"]) for _, action in routes)
+def find_refusal(elbv2: Any, properties: Json, *, first: bool) -> str:
+    """Explain why the update is unsafe, or return an empty string.
+
+    ``first`` means that this resource is new, so it has no earlier properties to compare. The
+    update is then also safe if every route already exists with stickiness, as none will change.
+    """
+    (green,) = elbv2.describe_target_groups(TargetGroupArns=[properties["Green"]])["TargetGroups"]
+    routes = [
+        route
+        for arn in green.get("LoadBalancerArns", ())
+        for route in _list_route_actions(elbv2, arn)
+    ]
+    green_serves = any(_get_group_weight(action, properties["Green"]) for _, action in routes)
     sticky = {name for name, action in routes if _is_sticky(action)}
-    if not serves or (first and sticky.issuperset(wanted["Routes"])):
+    if not green_serves or (first and sticky.issuperset(properties["Routes"])):
         return ""
     return (
         f"Cannot update a listener or listener rule while {green['TargetGroupName']} is receiving "
@@ -72,32 +81,39 @@ def route_name(*parts: object) -> str:
     return " ".join(str(part) for part in parts if part)
 
 
-def _routes(elbv2: Any, balancer: str) -> Iterator[tuple[str, Json]]:
+def _list_route_actions(elbv2: Any, balancer: str) -> Iterator[tuple[str, Json]]:
     """Each action of the load balancer's listeners and rules, with the name of its route."""
-    for listener in _every(elbv2, "describe_listeners", "Listeners", LoadBalancerArn=balancer):
-        arns = [one["CertificateArn"] for one in listener.get("Certificates") or ()]
+    for listener in _paginate(elbv2, "describe_listeners", "Listeners", LoadBalancerArn=balancer):
+        arns = [certificate["CertificateArn"] for certificate in listener.get("Certificates") or ()]
         name = route_name(listener["Port"], *arns, arns and listener.get("SslPolicy"))
         yield from ((name, action) for action in listener["DefaultActions"])
-        for rule in _every(elbv2, "describe_rules", "Rules", ListenerArn=listener["ListenerArn"]):
+        for rule in _paginate(
+            elbv2, "describe_rules", "Rules", ListenerArn=listener["ListenerArn"]
+        ):
             if not rule.get("IsDefault"):
-                values = [value for one in rule["Conditions"] for value in one.get("Values", ())]
+                values = [
+                    value
+                    for condition in rule["Conditions"]
+                    for value in condition.get("Values", ())
+                ]
                 name = route_name("rule", rule["Priority"], *values)
                 yield from ((name, action) for action in rule["Actions"])
 
 
-def _every(elbv2: Any, operation: str, key: str, **asked: str) -> Iterator[Json]:
-    for page in elbv2.get_paginator(operation_name=operation).paginate(**asked):
+def _paginate(elbv2: Any, operation: str, key: str, **arguments: str) -> Iterator[Json]:
+    for page in elbv2.get_paginator(operation_name=operation).paginate(**arguments):
         yield from page[key]
 
 
-def _weight(action: Json, group: str) -> int:
+def _get_group_weight(action: Json, group: str) -> int:
     weighted = action.get("ForwardConfig", {}).get("TargetGroups")
     if not weighted:
         return int(action.get("TargetGroupArn") == group)
-    return sum(one.get("Weight", 1) for one in weighted if one["TargetGroupArn"] == group)
+    return sum(target.get("Weight", 1) for target in weighted if target["TargetGroupArn"] == group)
 
 
 def _is_sticky(action: Json) -> bool:
-    """The templates of format 1 had no stickiness, so an update changes all their listeners."""
+    """Whether the action has stickiness. Format 1 templates had none, so an update changes all
+    their listeners."""
     stickiness = action.get("ForwardConfig", {}).get("TargetGroupStickinessConfig", {})
     return bool(stickiness.get("Enabled"))

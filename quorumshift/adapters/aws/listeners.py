@@ -58,9 +58,9 @@ class _Listeners:
 
         def select(*states: str) -> tuple[str, ...]:
             return tuple(
-                str(one["Target"]["Id"])
-                for one in targets
-                if one["TargetHealth"]["State"] in states
+                str(target["Target"]["Id"])
+                for target in targets
+                if target["TargetHealth"]["State"] in states
             )
 
         return ForwardedGroup(
@@ -78,9 +78,9 @@ class RuleRoute(_Listeners):
 
     def healthy_targets(self) -> frozenset[str]:
         """Addresses that the rule sends requests to now. Raises ``MissingResource``."""
-        leads = weights(self._actions(self._rule()))
-        used = [arn for arn, weight in leads.items() if weight]
-        return frozenset(each for group in used for each in self._healthy(group))
+        group_weights = weights(self._actions(self._rule()))
+        used = [arn for arn, weight in group_weights.items() if weight]
+        return frozenset(address for group in used for address in self._healthy(group))
 
 
 class ListenerRoute(_Listeners):
@@ -102,7 +102,7 @@ class ListenerRoute(_Listeners):
 
     def healthy_targets(self) -> frozenset[str]:
         """Addresses that the test listener sends requests to now. Raises ``MissingResource``."""
-        return frozenset(each for group in self._groups() for each in self._healthy(group))
+        return frozenset(address for group in self._groups() for address in self._healthy(group))
 
     def _groups(self) -> list[str]:
         listener = self.describe_listener()
@@ -169,11 +169,11 @@ def select_rules(
         return any(group_name(arn) in groups for arn in arns)
 
     attached = [rule for rule in rules if includes_ours(weights(rule.get("Actions") or ()))]
-    ours = [rule for rule in attached if includes_ours(used_groups(rule))] or attached
-    selected = [rule for rule in ours if not rule.get("IsDefault")]
+    service_rules = [rule for rule in attached if includes_ours(used_groups(rule))] or attached
+    selected = [rule for rule in service_rules if not rule.get("IsDefault")]
     selected.sort(key=lambda rule: int(rule["Priority"]))
     if not any(map(catches_all, selected)):
-        selected += [rule for rule in ours if rule.get("IsDefault")]
+        selected += [rule for rule in service_rules if rule.get("IsDefault")]
     return selected
 
 
@@ -183,7 +183,7 @@ def used_groups(rule: Mapping[str, Any]) -> set[str]:
 
 
 def catches_all(rule: Mapping[str, Any]) -> bool:
-    """Whether a rule leaves no request to the default action."""
+    """Whether a rule matches every request, so that the default action is never used."""
     conditions = rule.get("Conditions") or []
     if len(conditions) != 1 or conditions[0].get("Field") != "path-pattern":
         return False
@@ -193,8 +193,12 @@ def catches_all(rule: Mapping[str, Any]) -> bool:
 
 def find_green_groups(service: Mapping[str, Any], deployment: str) -> list[str]:
     """Return the target group ARNs of the task set that a CodeDeploy deployment created."""
-    sets = [one for one in service.get("taskSets") or () if one.get("externalId") == deployment]
-    return _list_target_groups({"taskSets": sets})
+    task_sets = [
+        task_set
+        for task_set in service.get("taskSets") or ()
+        if task_set.get("externalId") == deployment
+    ]
+    return _list_target_groups({"taskSets": task_sets})
 
 
 def _list_target_groups(service: Mapping[str, Any]) -> list[str]:
@@ -212,11 +216,13 @@ def group_name(arn: str) -> str:
 
 
 def weights(actions: Iterable[Mapping[str, Any]]) -> dict[str, int]:
-    """ARN of a target group → its weight, in a listener's actions."""
-    found: dict[str, int] = {}
+    """Map each target group's ARN to its weight in a listener's or rule's actions."""
+    group_weights: dict[str, int] = {}
     for action in actions:
         weighted = (action.get("ForwardConfig") or {}).get("TargetGroups") or []
-        found |= {str(one["TargetGroupArn"]): int(one.get("Weight", 1)) for one in weighted}
+        group_weights |= {
+            str(group["TargetGroupArn"]): int(group.get("Weight", 1)) for group in weighted
+        }
         if not weighted and action.get("TargetGroupArn"):
-            found[str(action["TargetGroupArn"])] = 1
-    return found
+            group_weights[str(action["TargetGroupArn"])] = 1
+    return group_weights

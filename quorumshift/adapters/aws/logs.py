@@ -15,13 +15,12 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.ports.system import Clock
 
-_MOST_PAGES = 1000
+_MAX_PAGES = 1000
 """AWS also cuts pages by time: one has covered 3.4 hours (boto/boto3 issue 3718). The log is kept
 for three months, which makes 650."""
-_LONGEST = 200_000
+_MAX_EVENT_BYTES = 200_000
 """Bytes of one event; CloudWatch Logs takes up to 256 KiB."""
 LINES = 100
-"""How many of the last lines are read."""
 
 
 def event_pages(
@@ -32,17 +31,17 @@ def event_pages(
     An empty page is not always the last one. The last page returns the token that was sent (API
     reference of GetLogEvents). Raises ``Transient`` if that page never comes.
     """
-    name = "nextForwardToken" if oldest_first else "nextBackwardToken"
+    token_key = "nextForwardToken" if oldest_first else "nextBackwardToken"
     arguments |= {"logStreamName": stream, "startFromHead": oldest_first}
     token = None
-    for _ in range(_MOST_PAGES):
+    for _ in range(_MAX_PAGES):
         page = logs.get_log_events(**arguments, **({"nextToken": token} if token else {}))
         yield page["events"]
-        if page[name] == token:
+        if page[token_key] == token:
             return
-        token = page[name]
+        token = page[token_key]
     raise Transient(
-        f"log stream {arguments['logGroupName']}/{stream} returned more than {_MOST_PAGES} pages; "
+        f"log stream {arguments['logGroupName']}/{stream} returned more than {_MAX_PAGES} pages; "
         "try again"
     )
 
@@ -59,8 +58,8 @@ def has_stream(logs: Any, group: str, stream: str) -> bool:
 
 
 def append(logs: Any, group: str, stream: str, line: str, at: float, *more: str) -> None:
-    """Write a line and any ``more``, and create their stream if it is new. ``at``: epoch
-    seconds."""
+    """Write one or more lines with the timestamp ``at`` (epoch seconds), creating the stream if
+    needed."""
     try:
         logs.create_log_stream(logGroupName=group, logStreamName=stream)
     except ClientError as error:
@@ -85,9 +84,10 @@ class EvidenceLog:
         self._clock = clock
 
     def write(self, deployment: str, check: HookResult) -> None:
-        """Append one result."""
+        """Append a result. If it's too large for a log event, shorten its reason and drop its
+        evidence."""
         line = json.dumps(to_json(check), ensure_ascii=False)
-        if len(line.encode()) > _LONGEST:
+        if len(line.encode()) > _MAX_EVENT_BYTES:
             line = json.dumps(to_json(replace(check, reason=check.reason[:2000], evidence={})))
         append(self._logs, self._group, deployment, line, self._clock.now())
 
@@ -147,10 +147,12 @@ class TaskLogs:
     def __init__(self, logs: Any, contents: Mapping[str, Any], container: str) -> None:
         self._logs = logs
         self._container = container
-        (described,) = (one for one in contents["containerDefinitions"] if one["name"] == container)
-        configured = described.get("logConfiguration") or {}
-        self._driver = configured.get("logDriver")
-        self._options: Mapping[str, str] = configured.get("options") or {}
+        (definition,) = (
+            entry for entry in contents["containerDefinitions"] if entry["name"] == container
+        )
+        log_config = definition.get("logConfiguration") or {}
+        self._driver = log_config.get("logDriver")
+        self._options: Mapping[str, str] = log_config.get("options") or {}
 
     def last(self, task: str) -> str:
         """The last lines of a task (the last part of its ARN), or why there are none."""
@@ -160,10 +162,10 @@ class TaskLogs:
         try:
             stream = f"{prefix}/{self._container}/{task}"
             group = self._options["awslogs-group"]
-            found = event_pages(
+            pages = event_pages(
                 self._logs, stream, oldest_first=False, logGroupName=group, limit=LINES
             )
-            lines = (event["message"] for event in next(filter(None, found), ()))
+            lines = (event["message"] for event in next(filter(None, pages), ()))
             return "\n".join(lines) or "(no log output)"
         except ClientError as error:
             return f"(could not read the logs: {aws_error_message(error)})"

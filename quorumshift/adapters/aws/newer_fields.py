@@ -1,9 +1,9 @@
-"""Copies fields that AWS knows and the installed SDK does not: of task definitions, and of how a
-service is deployed.
+"""Preserves ECS fields that are newer than the installed SDK.
 
-botocore drops such fields from answers and refuses them in requests. So what is copied from an
-answer into a request goes around botocore's checks. A service deployment is only read, so its
-answer is completed: Lambda's own botocore may be too old for its weights and ``hookDetails``.
+botocore drops unknown fields from responses and rejects them in requests. So task definitions and
+service settings are copied as raw JSON, which bypasses its checks. Service deployments are only
+read, so their unknown fields are merged into the parsed response: Lambda's botocore may be too old
+for their weights and ``hookDetails``.
 """
 
 from __future__ import annotations
@@ -21,48 +21,48 @@ _WRITTEN = (_REGISTER, "ecs.UpdateService")
 
 
 def listen(events: Any) -> None:
-    """Make a client keep the JSON of what it reads, and send JSON as it is given."""
+    """Make a botocore client return and accept raw JSON under the ``RAW`` key."""
     for operation in _READ:
         events.register(f"before-parse.{operation}", _keep, unique_id=f"raw-{operation}")
-    events.register(f"after-call.{_DEPLOYMENTS}", _complete, unique_id="raw-complete")
+    events.register(f"after-call.{_DEPLOYMENTS}", _restore_unknown_fields, unique_id="raw-complete")
     for operation in _WRITTEN:
         take, send = f"raw-take-{operation}", f"raw-send-{operation}"
-        events.register(f"before-parameter-build.{operation}", _take, unique_id=take)
-        events.register(f"before-call.{operation}", _send, unique_id=send)
+        events.register(f"before-parameter-build.{operation}", _stash_raw_request, unique_id=take)
+        events.register(f"before-call.{operation}", _use_raw_request, unique_id=send)
 
 
 def known(value: Any, shape: Any) -> Any:
     """``value`` without the fields that a botocore ``shape`` does not have, at every depth."""
     if shape.type_name == "structure":
         members = shape.members
-        return {key: known(one, members[key]) for key, one in value.items() if key in members}
+        return {key: known(child, members[key]) for key, child in value.items() if key in members}
     if shape.type_name == "list":
-        return [known(one, shape.member) for one in value]
+        return [known(child, shape.member) for child in value]
     return value
 
 
-def newer(value: Any, shape: Any, where: str = "") -> dict[str, Any]:
-    """The fields that :func:`known` leaves out: path → value."""
-    found: dict[str, Any] = {}
+def newer(value: Any, shape: Any, prefix: str = "") -> dict[str, Any]:
+    """Return the values of the fields that the botocore ``shape`` lacks, by their paths."""
+    unknown: dict[str, Any] = {}
     if shape.type_name == "structure":
-        for key, one in value.items():
-            path = f"{where}.{key}" if where else key
+        for key, child in value.items():
+            path = f"{prefix}.{key}" if prefix else key
             if key in shape.members:
-                found |= newer(one, shape.members[key], path)
+                unknown |= newer(child, shape.members[key], path)
             else:
-                found[path] = one
+                unknown[path] = child
     elif shape.type_name == "list":
-        for at, one in enumerate(value):
-            found |= newer(one, shape.member, f"{where}[{at}]")
-    return found
+        for index, child in enumerate(value):
+            unknown |= newer(child, shape.member, f"{prefix}[{index}]")
+    return unknown
 
 
 def without_nulls(value: Any) -> Any:
     """``value`` without its null fields, which botocore leaves out too."""
     if isinstance(value, dict):
-        return {key: without_nulls(one) for key, one in value.items() if one is not None}
+        return {key: without_nulls(child) for key, child in value.items() if child is not None}
     if isinstance(value, list):
-        return [without_nulls(one) for one in value]
+        return [without_nulls(child) for child in value]
     return value
 
 
@@ -74,30 +74,32 @@ def _keep(
     try:
         customized_response_dict[RAW] = without_nulls(json.loads(response_dict["body"]))
     except ValueError:
-        return  # responses.py raises an error for it
+        return  # client.py rejects a body that isn't JSON
 
 
-def _complete(parsed: dict[str, Any], **_: Any) -> None:
-    _fill(parsed, parsed.pop(RAW, {}))
+def _restore_unknown_fields(parsed: dict[str, Any], **_: Any) -> None:
+    _merge_missing(parsed, parsed.pop(RAW, {}))
 
 
-def _fill(parsed: Any, raw: Any) -> None:
+def _merge_missing(parsed: Any, raw: Any) -> None:
     """Add what only ``raw`` has, at every depth. What botocore has parsed, such as times, stays."""
     if isinstance(parsed, dict) and isinstance(raw, dict):
-        for key, one in raw.items():
+        for key, child in raw.items():
             if key in parsed:
-                _fill(parsed[key], one)
+                _merge_missing(parsed[key], child)
             else:
-                parsed[key] = one
+                parsed[key] = child
     elif isinstance(parsed, list) and isinstance(raw, list):
         for pair in zip(parsed, raw, strict=False):
-            _fill(*pair)
+            _merge_missing(*pair)
 
 
-def _take(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+def _stash_raw_request(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+    """Move the raw request out of the parameters before botocore validates them."""
     context[RAW] = params.pop(RAW, None)
 
 
-def _send(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+def _use_raw_request(params: dict[str, Any], context: dict[str, Any], **_: Any) -> None:
+    """Replace the serialized body with the stashed raw request, if there is one."""
     if context.get(RAW) is not None:
         params["body"] = json.dumps(context[RAW]).encode()

@@ -21,10 +21,11 @@ class JsonSecret:
     def __init__(
         self, secretsmanager: Any, name: str, *, whose: str, key: str, content: str
     ) -> None:
-        """``name``: of the secret, or its ARN.
-        ``whose``: such as ``the database's secret``.
-        ``key``: names the secret in ``quorumshift.toml``.
-        ``content``: what the operator should write into it.
+        """``name`` is the secret's name or ARN. The keyword arguments are for error messages.
+
+        ``whose``: a label, such as ``the database's secret``.
+        ``key``: the setting in ``quorumshift.toml`` that refers to the secret.
+        ``content``: what the secret should contain.
         """
         self._secretsmanager = secretsmanager
         self._called = f"{whose} {name}"
@@ -35,7 +36,7 @@ class JsonSecret:
     def read(self, **version: str) -> dict[str, Any]:
         """Read the secret's value, by default the current one."""
         try:
-            found = self._secretsmanager.get_secret_value(SecretId=self._name, **version)
+            response = self._secretsmanager.get_secret_value(SecretId=self._name, **version)
         except ClientError as error:
             self.refuse(
                 f"cannot be read ({aws_error_code(error)}: {aws_error_message(error)})",
@@ -43,7 +44,7 @@ class JsonSecret:
                 "permission to read it",
             )
         try:
-            values = json.loads(found.get("SecretString") or "")
+            values = json.loads(response.get("SecretString") or "")
         except ValueError:
             values = None  # the error would quote the secret
         if not isinstance(values, dict):
@@ -76,7 +77,8 @@ class NodeSecret:
         )
 
     def __call__(self) -> NodeCredentials:
-        """Read the credentials. Raises ``MissingResource``; the error never quotes it."""
+        """Read the current credentials, and the previous version if it differs. Raises
+        ``MissingResource``."""
         secret = self._secret
         current = read_credentials(secret.read(), secret.refuse)
         with contextlib.suppress(MissingResource):  # there is none, or it cannot be used
@@ -97,11 +99,11 @@ class WebhookSecret:
         """The URL. Raises ``MissingResource`` if it cannot be read or is not a URL; the error never
         quotes it."""
         try:
-            found = self._secretsmanager.get_secret_value(SecretId=self._name)
+            response = self._secretsmanager.get_secret_value(SecretId=self._name)
         except ClientError as error:
             self._refuse(f"cannot be read ({aws_error_code(error)}: {aws_error_message(error)})")
-        text = str(found.get("SecretString") or "").strip()
-        if not _is_url(text):
+        text = str(response.get("SecretString") or "").strip()
+        if not _is_https_url(text):
             self._refuse("does not contain an https:// URL")
         return text
 
@@ -113,11 +115,11 @@ class WebhookSecret:
         ) from None
 
 
-def _is_url(text: str) -> bool:
+def _is_https_url(text: str) -> bool:
     try:
-        where = urlsplit(text)
-        port = where.port
+        parts = urlsplit(text)
+        port = parts.port
     except ValueError:
         return False
     plain = text.isascii() and text.isprintable() and " " not in text
-    return plain and where.scheme == "https" and bool(where.hostname) and port != 0
+    return plain and parts.scheme == "https" and bool(parts.hostname) and port != 0

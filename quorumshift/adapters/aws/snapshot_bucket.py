@@ -31,12 +31,12 @@ class SnapshotBucket:
         self._bucket = bucket
 
     def save(self, name: str, pieces: Iterable[bytes]) -> tuple[str, int]:
-        """See ``ports.SnapshotStore``. S3 compares the hash of each part."""
+        """Upload a snapshot, and return its URL and size in bytes. S3 verifies each part's hash."""
         location = f"s3://{self._bucket}/{name}"
         try:
             return location, self._upload(name, pieces)
         except ClientError as error:
-            if aws_error_code(error) == "NoSuchUpload":  # a reply was lost, and S3 had done it
+            if aws_error_code(error) == "NoSuchUpload":  # S3 finished, but its reply was lost
                 raise Transient(
                     f"the S3 multipart upload for {location} no longer exists; try again"
                 ) from error
@@ -46,13 +46,13 @@ class SnapshotBucket:
             ) from error
 
     def newest(self) -> SavedSnapshot | None:
-        """See ``ports.SnapshotStore``."""
+        """Return the latest snapshot, if there is one."""
         return next(iter(self.newest_first()), None)
 
     def newest_first(self) -> list[SavedSnapshot]:
-        """See ``ports.SnapshotStore``."""
+        """List all snapshots, newest first."""
         try:
-            there = paginate(
+            objects = paginate(
                 self._s3.list_objects_v2,
                 "Contents",
                 "NextContinuationToken",
@@ -60,9 +60,9 @@ class SnapshotBucket:
                 optional=True,
                 Bucket=self._bucket,
             )
-            files = sorted(there, key=lambda file: file["LastModified"])
+            files = sorted(objects, key=lambda file: file["LastModified"])
         except ClientError as error:
-            raise _unreadable(f"s3://{self._bucket}", error) from error
+            raise _build_read_error(f"s3://{self._bucket}", error) from error
         return [
             SavedSnapshot(
                 location=f"s3://{self._bucket}/{file['Key']}",
@@ -73,7 +73,7 @@ class SnapshotBucket:
         ]
 
     def delete(self, location: str) -> None:
-        """See ``ports.SnapshotStore``."""
+        """Delete the snapshot at an ``s3://`` URL."""
         name = location.removeprefix(f"s3://{self._bucket}/")
         try:
             self._s3.delete_object(Bucket=self._bucket, Key=name)
@@ -83,29 +83,32 @@ class SnapshotBucket:
             ) from error
 
     def read(self, location: str) -> Iterator[bytes]:
-        """See ``ports.SnapshotStore``."""
+        """Stream the snapshot at an ``s3://`` URL."""
         name = location.removeprefix(f"s3://{self._bucket}/")
         try:
             body = self._s3.get_object(Bucket=self._bucket, Key=name)["Body"]
         except ClientError as error:
-            raise _unreadable(location, error) from error
+            raise _build_read_error(location, error) from error
         try:
             yield from body.iter_chunks(PIECE_BYTES)
         except (BotoCoreError, OSError) as error:
             raise Transient(f"the download of {location} was interrupted: {error}") from error
 
     def _upload(self, name: str, pieces: Iterable[bytes]) -> int:
-        where = {"Bucket": self._bucket, "Key": name}
-        begun = self._s3.create_multipart_upload(**where, ChecksumAlgorithm="SHA256")
-        upload = {**where, "UploadId": begun["UploadId"]}
+        """Upload in parts and return the size in bytes. Abort the upload on any failure."""
+        destination = {"Bucket": self._bucket, "Key": name}
+        new_upload = self._s3.create_multipart_upload(**destination, ChecksumAlgorithm="SHA256")
+        upload = {**destination, "UploadId": new_upload["UploadId"]}
         size, parts = 0, []
         try:
-            for number, part in enumerate(_parts(pieces), 1):
+            for number, part in enumerate(_group_into_parts(pieces), 1):
                 digest = base64.b64encode(hashlib.sha256(part).digest()).decode()
-                sent = self._s3.upload_part(
+                response = self._s3.upload_part(
                     **upload, PartNumber=number, Body=part, ChecksumSHA256=digest
                 )
-                parts.append({"PartNumber": number, "ETag": sent["ETag"], "ChecksumSHA256": digest})
+                parts.append(
+                    {"PartNumber": number, "ETag": response["ETag"], "ChecksumSHA256": digest}
+                )
                 size += len(part)
             self._s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
         except BaseException:
@@ -115,20 +118,20 @@ class SnapshotBucket:
         return size
 
 
-def _unreadable(location: str, error: ClientError) -> SnapshotFailed:
+def _build_read_error(location: str, error: ClientError) -> SnapshotFailed:
     return SnapshotFailed(
         f"cannot read {location}: {aws_error_message(error)} ({aws_error_code(error)}). Deploy the stacks again to "
         "restore the S3 bucket and its permissions"
     )
 
 
-def _parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
+def _group_into_parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
     """Regroup the bytes into parts of a size that S3 accepts."""
-    held = bytearray()
+    buffer = bytearray()
     for piece in pieces:
-        held += piece
-        if len(held) >= PART_BYTES:
-            yield bytes(held)
-            held.clear()
-    if held:
-        yield bytes(held)
+        buffer += piece
+        if len(buffer) >= PART_BYTES:
+            yield bytes(buffer)
+            buffer.clear()
+    if buffer:
+        yield bytes(buffer)

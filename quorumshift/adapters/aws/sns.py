@@ -8,8 +8,8 @@ from typing import Any
 from quorumshift.domain.messages.notice import Notification, subject_line
 from quorumshift.domain.messages.severity import message_attributes
 
-_LONGEST_MESSAGE = 60_000
-"""Characters. SNS takes 256 KiB, but nobody reads that much."""
+_MAX_MESSAGE_CHARACTERS = 60_000
+"""SNS accepts 256 KiB, but nobody reads that much."""
 
 
 class SnsNotifier:
@@ -37,6 +37,6 @@ class SnsNotifier:
         self._sns.publish(
             TopicArn=self._topic,
             Subject=subject_line(subject),
-            Message=message[:_LONGEST_MESSAGE].encode(errors="replace").decode(),
+            Message=message[:_MAX_MESSAGE_CHARACTERS].encode(errors="replace").decode(),
             **({"MessageAttributes": typed} if typed else {}),
         )

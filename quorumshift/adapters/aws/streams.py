@@ -24,28 +24,30 @@ from quorumshift.domain.text import one_line
 from quorumshift.ports.system import Clock
 
 T = TypeVar("T")
-_READABLE_SECONDS = 5.0
-"""How long a line is usually unreadable."""
-_PAGE = 20
+_INGESTION_DELAY_SECONDS = 5.0
+"""How long CloudWatch Logs usually takes to make a new line readable."""
+_PAGE_EVENTS = 20
 
 
 class Stream(Generic[T]):
-    """Implements ``ports.Journal`` with one value in each line. A line that is no such value is
-    reported, and left out."""
+    """Implements ``ports.Journal`` with one JSON value per line. Invalid lines are reported and
+    skipped."""
 
     def __init__(self, kind: type[T], name: str, logs: Any, group: str, clock: Clock) -> None:
         self._name, self._logs, self._group, self._clock = name, logs, group, clock
         # A poll reads the same lines again and again.
-        self._parse = functools.lru_cache(_PAGE)(lambda line: from_json(kind, json.loads(line)))
+        self._parse = functools.lru_cache(_PAGE_EVENTS)(
+            lambda line: from_json(kind, json.loads(line))
+        )
 
     def write(self, value: T, *more: T) -> None:
         """Append a line for each value, in one call."""
-        first, *others = (json.dumps(to_json(each)) for each in (value, *more))
+        first, *others = (json.dumps(to_json(entry)) for entry in (value, *more))
         append(self._logs, self._group, self._name, first, self._clock.now(), *others)
 
     def wait_until_readable(self) -> None:
-        """Wait for as long as the last line usually needs."""
-        self._clock.sleep(_READABLE_SECONDS)
+        """Sleep until the last line written is likely to be readable."""
+        self._clock.sleep(_INGESTION_DELAY_SECONDS)
 
     def read(self) -> T | None:
         """The newest value."""
@@ -56,18 +58,19 @@ class Stream(Generic[T]):
         return has_stream(self._logs, self._group, self._name)
 
     def newest_first(self, since: float = 0.0) -> Iterator[T]:
-        """See ``ports.Journal``. It reads no further than it is asked to."""
+        """Yield the values written from ``since`` (epoch seconds) on, fetching pages only as
+        needed."""
         return (value for page in self.pages(since) for value in page)
 
     def pages(self, since: float = 0.0) -> Iterator[list[T]]:
-        """The values, newest first. Each quiet hour since the last one may cost an empty page, so
-        a caller that needs no old ones says ``since`` when."""
-        which: dict[str, Any] = {"logGroupName": self._group, "limit": _PAGE}
-        which |= {"startTime": int(since * 1000)} if since > 0 else {}
+        """Yield pages of values, newest first. Each hour without a write may cost an empty page, so
+        pass ``since`` (epoch seconds) if older values aren't needed."""
+        arguments: dict[str, Any] = {"logGroupName": self._group, "limit": _PAGE_EVENTS}
+        arguments |= {"startTime": int(since * 1000)} if since > 0 else {}
         try:
-            for page in event_pages(self._logs, self._name, oldest_first=False, **which):
+            for page in event_pages(self._logs, self._name, oldest_first=False, **arguments):
                 values = []
-                for event in sorted(page, key=lambda one: one.get("ingestionTime", 0))[::-1]:
+                for event in sorted(page, key=lambda entry: entry.get("ingestionTime", 0))[::-1]:
                     try:
                         values.append(self._parse(event["message"]))
                     except ValueError as error:
@@ -94,5 +97,6 @@ class LogStorage:
         self.evidence, self.sent = EvidenceLog(*self._where), SentMessageLog(logs, group)
 
     def journal(self, kind: type[T], name: str, *, most: int) -> Stream[T]:
-        """See ``ports.Storage``."""
+        """Return the journal in the stream ``name``. The size limit is ignored: streams aren't
+        trimmed."""
         return Stream(kind, name, *self._where)

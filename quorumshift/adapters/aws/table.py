@@ -1,4 +1,4 @@
-"""Texts under keys, in a DynamoDB table."""
+"""A key-value store with conditional writes, in a DynamoDB table."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ class NoTable(Transient):
 
 
 class TableDenied(Transient):
-    """The caller may not use the table, and AWS does not say whether it exists. A function tries
-    again: a new role's rights take seconds to arrive."""
+    """Access to the table was denied, so it may or may not exist. This is transient because a new
+    role's permissions take seconds to apply."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,19 +29,24 @@ class DynamoTable:
     name: str
 
     def get(self, key: str) -> Item:
-        """See ``ports.Table``."""
+        """Read an item with strong consistency. A missing item has no text and serial 0."""
         try:
-            found = self.dynamodb.get_item(
+            response = self.dynamodb.get_item(
                 TableName=self.name, Key={"id": {"S": key}}, ConsistentRead=True
             )
         except (ClientError, Transient) as error:
-            raise self._failed("read", error) from error
-        item = found.get("Item") or {}
+            raise self._build_error("read", error) from error
+        item = response.get("Item") or {}
         serial = int(item.get("serial", {}).get("N", 0))
         return Item(item.get("value", {}).get("S", ""), serial)
 
     def put(self, key: str, text: str, *, over: int | None) -> bool:
-        """See ``ports.Table``."""
+        """Write an item if its serial (write count) is still ``over``, and return whether it was
+        written.
+
+        With 0, the item must not exist. ``None`` writes unconditionally, and resets the serial to
+        1.
+        """
         condition: dict[str, Any] = {}
         if over == 0:
             condition = {"ConditionExpression": "attribute_not_exists(serial)"}
@@ -59,17 +64,17 @@ class DynamoTable:
                 and aws_error_code(error) == "ConditionalCheckFailedException"
             ):
                 return False
-            raise self._failed("written", error) from error
+            raise self._build_error("written", error) from error
         return True
 
-    def _failed(self, done: str, error: ClientError | Transient) -> Transient:
-        what = f"the DynamoDB table {self.name} cannot be {done}"
+    def _build_error(self, verb: str, error: ClientError | Transient) -> Transient:
+        summary = f"the DynamoDB table {self.name} cannot be {verb}"
         if isinstance(error, Transient):
-            return Transient(f"{what}: {error}")
+            return Transient(f"{summary}: {error}")
         if action := missing_action(error):
             return TableDenied(
-                f"{what}: the caller lacks the {action} permission. Run `quorumshift policy "
+                f"{summary}: the caller lacks the {action} permission. Run `quorumshift policy "
                 "on-call` to see the required permissions"
             )
-        kind = NoTable if aws_error_code(error) == "ResourceNotFoundException" else Transient
-        return kind(f"{what}: {aws_error_code(error)}: {aws_error_message(error)}")
+        error_class = NoTable if aws_error_code(error) == "ResourceNotFoundException" else Transient
+        return error_class(f"{summary}: {aws_error_code(error)}: {aws_error_message(error)}")

@@ -16,7 +16,7 @@ from quorumshift.domain.errors import Transient
 Json = Mapping[str, Any]
 FIRST_DYNAMIC, LAST_DYNAMIC = 32768, 65535
 """The range of dynamic host ports (ECS API Reference, PortMapping)."""
-_AT_ONCE = 100
+_MAX_ARNS_PER_CALL = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,91 +30,124 @@ class Instance:
 
 
 class EcsInstances:
-    """The container instances of one cluster. Their addresses never change, so they are kept."""
+    """Looks up one cluster's container instances, and caches them because their addresses never
+    change."""
 
     def __init__(self, ecs: Any, ec2: Any, cluster: str) -> None:
         self._ecs, self._ec2, self._cluster = ecs, ec2, cluster
         self._known: dict[str, Instance | None] = {}
 
     def address(self, task: Json, port: int) -> str:
-        """Where the container's ``port`` is reached; empty: nowhere yet. The address has a port
-        only if the instance's is another one. Raises ``Transient``."""
-        if not (arn := task.get("containerInstanceArn")) or _has_interface(task):
+        """Return the instance address for the container's ``port``, as ``host:port`` if the host
+        port differs.
+
+        The result is empty if the task has its own network interface, hasn't started, or has
+        stopped along with its instance. Raises ``Transient``.
+        """
+        if not (arn := task.get("containerInstanceArn")) or _has_network_interface(task):
             return ""
         if not task.get("startedAt"):  # its ports are bound when it starts
             return ""
-        if not (instance := self._read([arn])[0]):
+        if not (instance := self._look_up([arn])[0]):
             if task.get("desiredStatus") == "STOPPED":  # its instance has ended too
                 return ""
             del self._known[arn]
             raise Transient(f"EC2 returned no IP address for container instance {arn}; try again")
-        bound = next(
-            (one["hostPort"] for one in _bindings(task) if one["containerPort"] == port), port
+        host_port = next(
+            (
+                binding["hostPort"]
+                for binding in _list_tcp_bindings(task)
+                if binding["containerPort"] == port
+            ),
+            port,
         )
-        return instance.address if bound == port else f"{instance.address}:{bound}"
+        return instance.address if host_port == port else f"{instance.address}:{host_port}"
 
     def of_service(self, service: str) -> list[Instance]:
-        """Those that run its tasks."""
-        which: dict[str, Any] = {"cluster": self._cluster}
-        arns = [*paginate(self._ecs.list_tasks, "taskArns", serviceName=service, **which)][
-            :_AT_ONCE
+        """Return the instances that run the service's first 100 tasks."""
+        arguments: dict[str, Any] = {"cluster": self._cluster}
+        arns = [*paginate(self._ecs.list_tasks, "taskArns", serviceName=service, **arguments)][
+            :_MAX_ARNS_PER_CALL
         ]
-        tasks = self._ecs.describe_tasks(tasks=arns, **which)["tasks"] if arns else ()
-        on = sorted({arn for task in tasks if (arn := task.get("containerInstanceArn"))})
-        return list(filter(None, self._read(on)))
+        tasks = self._ecs.describe_tasks(tasks=arns, **arguments)["tasks"] if arns else ()
+        instance_arns = sorted({arn for task in tasks if (arn := task.get("containerInstanceArn"))})
+        return list(filter(None, self._look_up(instance_arns)))
 
-    def _read(self, arns: list[str]) -> list[Instance | None]:
-        for some in chunks([one for one in arns if one not in self._known], _AT_ONCE):
-            found = self._ecs.describe_container_instances(
-                cluster=self._cluster, containerInstances=some
+    def _look_up(self, arns: list[str]) -> list[Instance | None]:
+        """Return the EC2 instance, if any, for each container instance ARN. Fetch only uncached
+        ones."""
+        for batch in chunks([arn for arn in arns if arn not in self._known], _MAX_ARNS_PER_CALL):
+            descriptions = self._ecs.describe_container_instances(
+                cluster=self._cluster, containerInstances=batch
             )["containerInstances"]
-            ids = {one["containerInstanceArn"]: one["ec2InstanceId"] for one in found}
-            instances = self._instances(sorted(ids.values())) if ids else {}
-            self._known |= {arn: instances.get(ids.get(arn, "")) for arn in some}
+            ids = {
+                description["containerInstanceArn"]: description["ec2InstanceId"]
+                for description in descriptions
+            }
+            instances = self._fetch_ec2_instances(sorted(ids.values())) if ids else {}
+            self._known |= {arn: instances.get(ids.get(arn, "")) for arn in batch}
         return [self._known[arn] for arn in arns]
 
-    def _instances(self, ids: list[str]) -> dict[str, Instance]:
-        """By a filter, because a list of ids fails if one has ended."""
+    def _fetch_ec2_instances(self, ids: list[str]) -> dict[str, Instance]:
+        """Fetch instances by ID. This uses a filter, because ``InstanceIds`` fails if any is
+        gone."""
         filters = [{"Name": "instance-id", "Values": ids}]
-        found = paginate(self._ec2.describe_instances, "Reservations", "NextToken", Filters=filters)
+        reservations = paginate(
+            self._ec2.describe_instances, "Reservations", "NextToken", Filters=filters
+        )
         return {
-            one["InstanceId"]: Instance(
-                one["PrivateIpAddress"],
-                one["VpcId"],
-                one["SubnetId"],
-                tuple(group["GroupId"] for group in one.get("SecurityGroups") or ()),
+            instance["InstanceId"]: Instance(
+                instance["PrivateIpAddress"],
+                instance["VpcId"],
+                instance["SubnetId"],
+                tuple(group["GroupId"] for group in instance.get("SecurityGroups") or ()),
             )
-            for reservation in found
-            for one in reservation["Instances"]
-            if one.get("PrivateIpAddress")
+            for reservation in reservations
+            for instance in reservation["Instances"]
+            if instance.get("PrivateIpAddress")
         }
 
 
 def has_static_port(task: Json) -> bool:
-    """Whether a running task keeps its successor off its instance."""
-    if not (task.get("containerInstanceArn") and task.get("startedAt")) or _has_interface(task):
+    """Whether a running task uses a fixed host port, so its replacement can't share the instance. A
+    task without port bindings counts too."""
+    if not (task.get("containerInstanceArn") and task.get("startedAt")) or _has_network_interface(
+        task
+    ):
         return False
-    return min((one["hostPort"] for one in _bindings(task)), default=0) < FIRST_DYNAMIC
-
-
-def host_ports(definition: Json) -> dict[int, int]:
-    """Return port of a container → that of the instance, 0 for a dynamic one. Empty with awsvpc."""
-    mode = definition.get("networkMode") or "bridge"
-    return {
-        one["containerPort"]: one.get("hostPort") or 0 if mode == "bridge" else one["containerPort"]
-        for container in definition.get("containerDefinitions") or ()
-        for one in container.get("portMappings") or ()
-        if mode != "awsvpc" and "containerPort" in one
-    }
-
-
-def _has_interface(task: Json) -> bool:
-    return any(
-        one.get("type") == "ElasticNetworkInterface" for one in task.get("attachments") or ()
+    return (
+        min((binding["hostPort"] for binding in _list_tcp_bindings(task)), default=0)
+        < FIRST_DYNAMIC
     )
 
 
-def _bindings(task: Json) -> Iterable[Json]:
+def host_ports(definition: Json) -> dict[int, int]:
+    """Map each container port to its host port, or to 0 if that's dynamic. Empty with awsvpc."""
+    mode = definition.get("networkMode") or "bridge"
+    return {
+        mapping["containerPort"]: mapping.get("hostPort") or 0
+        if mode == "bridge"
+        else mapping["containerPort"]
+        for container in definition.get("containerDefinitions") or ()
+        for mapping in container.get("portMappings") or ()
+        if mode != "awsvpc" and "containerPort" in mapping
+    }
+
+
+def _has_network_interface(task: Json) -> bool:
+    return any(
+        attachment.get("type") == "ElasticNetworkInterface"
+        for attachment in task.get("attachments") or ()
+    )
+
+
+def _list_tcp_bindings(task: Json) -> Iterable[Json]:
     containers = task.get("containers") or ()
-    every_one = (one for each in containers for one in each.get("networkBindings") or ())
-    return [one for one in every_one if one.get("protocol", "tcp") == "tcp" and "hostPort" in one]
+    bindings = (
+        binding for container in containers for binding in container.get("networkBindings") or ()
+    )
+    return [
+        binding
+        for binding in bindings
+        if binding.get("protocol", "tcp") == "tcp" and "hostPort" in binding
+    ]

@@ -1,4 +1,4 @@
-"""Keeps many reads of ECS below its quotas, which all callers in an account's region share."""
+"""Rate-limits bulk ECS reads, because all callers in an account and region share ECS's quotas."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorumshift.ports.system import Clock
 
 CALLS_A_SECOND = 15
 """ECS refills each bucket with 20 (its API reference, on throttling). The rest is for others."""
-_PAUSES = (1, 2, 4, 8, 16)
+_RETRY_DELAYS_SECONDS = (1, 2, 4, 8, 16)
 """Seconds before each further try, when others have used the quota up."""
 
 
@@ -39,7 +39,7 @@ class _Bucket:
 
 
 class PacedEcs:
-    """The reads of a search through a region. Each takes four fifths of ECS's burst at most."""
+    """A rate-limited ECS client for searching a region. It uses at most 80% of each burst quota."""
 
     def __init__(self, ecs: Any, clock: Clock) -> None:
         self._ecs = ecs
@@ -53,10 +53,10 @@ class PacedEcs:
         }
 
     def __getattr__(self, operation: str) -> Callable[..., Any]:
-        return functools.partial(self._with_retries, operation)
+        return functools.partial(self._call_with_retries, operation)
 
-    def _with_retries(self, operation: str, **arguments: Any) -> Any:
-        for pause in _PAUSES:
+    def _call_with_retries(self, operation: str, **arguments: Any) -> Any:
+        for pause in _RETRY_DELAYS_SECONDS:
             try:
                 return self._call(operation, arguments)
             except Transient:

@@ -13,11 +13,10 @@ from quorumshift.adapters.aws.ecs.service import TaskLocks, find
 from quorumshift.domain.maintenance.notices import DRAINING
 from quorumshift.domain.maintenance.plan import Placement
 
-_AT_ONCE = 100
-"""The most instances that one call of DescribeContainerInstances takes."""
-_ZONES = 3
-_ABOUT_BALANCE = re.compile("AZ (balanced|Rebalanc)")
-_BLOCKED = re.compile("unable to AZ Rebalance .* unable to scale in|stopped AZ Rebalancing")
+_MAX_INSTANCES_PER_CALL = 100
+_SUFFICIENT_ZONES = 3
+_REBALANCING_EVENT = re.compile("AZ (balanced|Rebalanc)")
+_BLOCKED_EVENT = re.compile("unable to AZ Rebalance .* unable to scale in|stopped AZ Rebalancing")
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,44 +28,51 @@ class EcsPlacements:
     services: Sequence[str]
 
     def placements(self) -> tuple[Placement, ...]:
-        """Of the tasks that should run."""
-        which: dict[str, Any] = {"cluster": self.cluster, "desiredStatus": "RUNNING"}
+        """Read the placement of each task whose desired status is RUNNING."""
+        filters: dict[str, Any] = {"cluster": self.cluster, "desiredStatus": "RUNNING"}
         owners = {
             task: service
             for service in self.services
-            for task in paginate(self.ecs.list_tasks, "taskArns", serviceName=service, **which)
+            for task in paginate(self.ecs.list_tasks, "taskArns", serviceName=service, **filters)
         }
         tasks = list(TaskLocks(self.ecs, self.cluster).described(list(owners)))
-        instances = {arn for one in tasks if (arn := one.get("containerInstanceArn"))}
-        draining = set(self._draining(sorted(instances)))
-        unbalanced = len(self.services) == 1 and bool(tasks) and self._is_unbalanced(tasks)
+        instances = {arn for task in tasks if (arn := task.get("containerInstanceArn"))}
+        draining = set(self._find_draining(sorted(instances)))
+        unbalanced = len(self.services) == 1 and bool(tasks) and self._is_rebalancing_blocked(tasks)
         return tuple(
             Placement(
-                task=one["taskArn"],
-                service=owners[one["taskArn"]],
-                created=one["createdAt"].timestamp() if one.get("createdAt") else 0.0,
-                draining=one.get("containerInstanceArn") in draining,
+                task=task["taskArn"],
+                service=owners[task["taskArn"]],
+                created=task["createdAt"].timestamp() if task.get("createdAt") else 0.0,
+                draining=task.get("containerInstanceArn") in draining,
                 unbalanced=unbalanced,
             )
-            for one in tasks
+            for task in tasks
         )
 
-    def _is_unbalanced(self, tasks: Sequence[dict[str, Any]]) -> bool:
-        """By the service's newest event about that, unless a task has started since (ECS Developer
-        Guide, "Availability Zone service rebalancing service event messages")."""
-        if len({one.get("availabilityZone") for one in tasks}) >= min(len(tasks), _ZONES):
+    def _is_rebalancing_blocked(self, tasks: Sequence[dict[str, Any]]) -> bool:
+        """Whether the tasks are in too few zones, and ECS reports that it can't rebalance them.
+
+        The newest rebalancing event decides, unless a task was created after it (ECS Developer
+        Guide, "Availability Zone service rebalancing service event messages").
+        """
+        if len({task.get("availabilityZone") for task in tasks}) >= min(
+            len(tasks), _SUFFICIENT_ZONES
+        ):
             return False
         events = (find(self.ecs, self.cluster, self.services[0]) or {}).get("events") or ()
-        last = next((one for one in events if _ABOUT_BALANCE.search(one["message"])), None)
-        if last is None or not _BLOCKED.search(last["message"]):
+        last = next(
+            (event for event in events if _REBALANCING_EVENT.search(event["message"])), None
+        )
+        if last is None or not _BLOCKED_EVENT.search(last["message"]):
             return False
-        return all(one["createdAt"] <= last["createdAt"] for one in tasks)
+        return all(task["createdAt"] <= last["createdAt"] for task in tasks)
 
-    def _draining(self, instances: Sequence[str]) -> Iterator[str]:
-        for some in chunks(instances, _AT_ONCE):
-            found = self.ecs.describe_container_instances(
-                cluster=self.cluster, containerInstances=some
+    def _find_draining(self, instances: Sequence[str]) -> Iterator[str]:
+        for batch in chunks(instances, _MAX_INSTANCES_PER_CALL):
+            response = self.ecs.describe_container_instances(
+                cluster=self.cluster, containerInstances=batch
             )
-            for one in found["containerInstances"]:
-                if one.get("status") == DRAINING:
-                    yield one["containerInstanceArn"]
+            for instance in response["containerInstances"]:
+                if instance.get("status") == DRAINING:
+                    yield instance["containerInstanceArn"]

@@ -1,4 +1,5 @@
-"""Vote locks: ECS task protection (UpdateTaskProtection), and a record of which ones are ours."""
+"""Locks tasks with ECS task protection. A *record*, stored in a task's tags, identifies a lock as
+ours and remembers any earlier protection."""
 
 from __future__ import annotations
 
@@ -21,15 +22,15 @@ from quorumshift.domain.handover.lock_record import (
 from quorumshift.domain.serialization import key_at, tags_named
 from quorumshift.ports.system import Clock
 
-_AT_ONCE = 10
+_MAX_TASKS_PER_CALL = 10
 """The most tasks that one call takes (API reference of UpdateTaskProtection)."""
 _STOPPING = "TASK_STOPPING_OR_STOPPED"
 _GONE = ("MISSING", "TASK_NOT_VALID", _STOPPING)
-_NO_TAGS_ANY_MORE = "The specified task is stopped"
-"""TagResource and UntagResource have no error code of their own for that."""
+_TASK_STOPPED_MESSAGE = "The specified task is stopped"
+"""TagResource and UntagResource have no specific error code for a stopped task."""
 
 
-class _Held(NamedTuple):
+class _Protection(NamedTuple):
     """How a task is protected: our last record, the end of its protection (epoch seconds), and the
     keys of all our records."""
 
@@ -55,24 +56,27 @@ class EcsTaskProtection:
     def lock(self, tasks: Sequence[str], minutes: int) -> None:
         """Protect these tasks (ARNs), or protect them for longer. Raises ``ChangeRefused``, but not
         for a task that stops: no lock can keep it, and the next observation shows it as lost."""
-        held, now = self._held(tasks), self._clock.now()
-        todo = [
-            task for task in tasks if task not in held
-        ]  # ECS will say why it cannot be protected
+        protections, now = self._read_protections(tasks), self._clock.now()
+        # Include tasks that ECS didn't describe, so that it reports why they can't be protected.
+        to_lock = [task for task in tasks if task not in protections]
         key, renewed = key_at(TAG, now), {}
-        for task, one in held.items():
-            if record := record_for_lock(one.record, one.until, now, minutes):
-                self._record(task, key, record)
-                self._forget(task, [older for older in one.keys if older != key])
-                todo.append(task)
-                if one.keys:
+        for task, protection in protections.items():
+            if record := record_for_lock(protection.record, protection.until, now, minutes):
+                self._write_record(task, key, record)
+                self._remove_records(task, [older for older in protection.keys if older != key])
+                to_lock.append(task)
+                if protection.keys:
                     renewed[task] = record
-        failures = self._update(todo, protectionEnabled=True, expiresInMinutes=minutes)
-        # A release between the record and the renewal has removed that record, and not this lock.
+        failures = self._update_protection(
+            to_lock, protectionEnabled=True, expiresInMinutes=minutes
+        )
+        # Tag renewed locks again: a concurrent release may have removed the record written above.
         for task, record in renewed.items():
-            if all(arn_suffix(one.get("arn")) != arn_suffix(task) for one in failures):
-                self._record(task, f"{key}:renewed", record)
-        if first := next((one for one in failures if one.get("reason") != _STOPPING), None):
+            if all(arn_suffix(failure.get("arn")) != arn_suffix(task) for failure in failures):
+                self._write_record(task, f"{key}:renewed", record)
+        if first := next(
+            (failure for failure in failures if failure.get("reason") != _STOPPING), None
+        ):
             raise ChangeRefused(
                 f"ECS refused to protect task {arn_suffix(first.get('arn'))}: {first.get('reason')} "
                 f"{first.get('detail', '')}; the number of protected tasks cannot exceed the "
@@ -82,48 +86,59 @@ class EcsTaskProtection:
     def release(self, tasks: Sequence[str]) -> None:
         """Release our locks: the tasks get the protection back that they had before, if any. Raises
         ``ChangeRefused``, but not for a task that is gone."""
-        held, now = self._held(tasks), self._clock.now()
-        back = {task: minutes_to_restore(one.record, one.until, now) for task, one in held.items()}
-        ending = [task for task, minutes in back.items() if minutes == 0]
-        failures = self._update(ending, protectionEnabled=False)
-        for task, minutes in back.items():
+        protections, now = self._read_protections(tasks), self._clock.now()
+        restore_minutes = {
+            task: minutes_to_restore(protection.record, protection.until, now)
+            for task, protection in protections.items()
+        }
+        to_unprotect = [task for task, minutes in restore_minutes.items() if minutes == 0]
+        failures = self._update_protection(to_unprotect, protectionEnabled=False)
+        for task, minutes in restore_minutes.items():
             if minutes:
-                again: dict[str, Any] = {"protectionEnabled": True, "expiresInMinutes": minutes}
-                failures += self._update([task], **again)
-        left = [one for one in failures if one.get("reason") not in _GONE]
-        failed = {arn_suffix(one.get("arn")) for one in failures}
-        for task, one in held.items():
-            if one.record and arn_suffix(task) not in failed:
-                self._forget(task, one.keys)
-        if left:
+                arguments: dict[str, Any] = {"protectionEnabled": True, "expiresInMinutes": minutes}
+                failures += self._update_protection([task], **arguments)
+        errors = [protection for protection in failures if protection.get("reason") not in _GONE]
+        failed = {arn_suffix(failure.get("arn")) for failure in failures}
+        for task, failure in protections.items():
+            if failure.record and arn_suffix(task) not in failed:
+                self._remove_records(task, failure.keys)
+        if errors:
             raise ChangeRefused(
                 "ECS refused to remove scale-in protection from task "
-                f"{arn_suffix(left[0].get('arn'))}: {left[0].get('reason')} "
-                f"{left[0].get('detail', '')}; the protection will expire automatically"
+                f"{arn_suffix(errors[0].get('arn'))}: {errors[0].get('reason')} "
+                f"{errors[0].get('detail', '')}; the protection will expire automatically"
             )
 
     def release_all(self, services: Sequence[str]) -> list[str]:
-        """Release our locks on all tasks of these services, and return those tasks. It asks no
-        node, and a service that is gone has no locks. Raises ``ChangeRefused``."""
-        ours = [task for one in services for task, held in self._of(one).items() if held.record]
-        self.release(ours)
-        return ours
+        """Release our locks in these services without contacting any node, and return the unlocked
+        tasks. Deleted services are skipped. Raises ``ChangeRefused``."""
+        locked_tasks = [
+            task
+            for service in services
+            for task, protection in self._read_service_protections(service).items()
+            if protection.record
+        ]
+        self.release(locked_tasks)
+        return locked_tasks
 
     def ending_within(self, service: str, seconds: float) -> tuple[str, ...]:
-        """Return the tasks of a service whose lock is ours, and ends so soon. It asks no node."""
+        """Return the tasks on which our lock expires within ``seconds``, without contacting any
+        node. Protection that someone else set doesn't count."""
         limit = self._clock.now() + seconds
         return tuple(
             task
-            for task, held in self._of(service).items()
-            if held.until and held.until <= limit
-            if foreign_until(held.record, held.until) != held.until
+            for task, protection in self._read_service_protections(service).items()
+            if protection.until and protection.until <= limit
+            if foreign_until(protection.record, protection.until) != protection.until
         )
 
-    def _of(self, service: str) -> dict[str, _Held]:
-        which: dict[str, Any] = {"cluster": self._cluster, "serviceName": service}
-        which["desiredStatus"] = "RUNNING"
+    def _read_service_protections(self, service: str) -> dict[str, _Protection]:
+        filters: dict[str, Any] = {"cluster": self._cluster, "serviceName": service}
+        filters["desiredStatus"] = "RUNNING"
         try:
-            return self._held(list(paginate(self._ecs.list_tasks, "taskArns", **which)))
+            return self._read_protections(
+                list(paginate(self._ecs.list_tasks, "taskArns", **filters))
+            )
         except ClientError as error:
             if aws_error_code(error) not in (
                 "ClusterNotFoundException",
@@ -132,10 +147,10 @@ class EcsTaskProtection:
                 raise
             return {}
 
-    def _held(self, tasks: Sequence[str]) -> dict[str, _Held]:
+    def _read_protections(self, tasks: Sequence[str]) -> dict[str, _Protection]:
         until = self._locks.protected_until(tasks)
         return {
-            str(task["taskArn"]): _Held(
+            str(task["taskArn"]): _Protection(
                 record_of(task),
                 until.get(str(task["taskArn"])),
                 list(tags_named(TAG, task.get("tags"))),
@@ -143,11 +158,11 @@ class EcsTaskProtection:
             for task in self._locks.described(tasks)
         }
 
-    def _record(self, task: str, key: str, record: LockRecord) -> None:
+    def _write_record(self, task: str, key: str, record: LockRecord) -> None:
         try:
             self._ecs.tag_resource(resourceArn=task, tags=[{"key": key, "value": record.text()}])
         except ClientError as error:
-            if _NO_TAGS_ANY_MORE in aws_error_message(error):
+            if _TASK_STOPPED_MESSAGE in aws_error_message(error):
                 return
             raise ChangeRefused(
                 f"cannot add the {TAG} tag to task {arn_suffix(task)}: {aws_error_message(error)}. The task was "
@@ -155,27 +170,30 @@ class EcsTaskProtection:
                 "scale-in protection"
             ) from error
 
-    def _forget(self, task: str, keys: list[str]) -> None:
+    def _remove_records(self, task: str, keys: list[str]) -> None:
         if not keys:
             return
         try:
             self._ecs.untag_resource(resourceArn=task, tagKeys=keys)
         except ClientError as error:
-            if _NO_TAGS_ANY_MORE in aws_error_message(error):
+            if _TASK_STOPPED_MESSAGE in aws_error_message(error):
                 return
             raise ChangeRefused(
                 f"cannot remove the {TAG} tag from task {arn_suffix(task)}: {aws_error_message(error)}"
             ) from error
 
-    def _update(self, tasks: Sequence[str], **what: Any) -> list[dict[str, Any]]:
+    def _update_protection(self, tasks: Sequence[str], **arguments: Any) -> list[dict[str, Any]]:
+        """Call UpdateTaskProtection in batches, and return the failures for individual tasks."""
         failures: list[dict[str, Any]] = []
-        for some in chunks(tasks, _AT_ONCE):
+        for batch in chunks(tasks, _MAX_TASKS_PER_CALL):
             try:
-                answer = self._ecs.update_task_protection(cluster=self._cluster, tasks=some, **what)
+                response = self._ecs.update_task_protection(
+                    cluster=self._cluster, tasks=batch, **arguments
+                )
             except ClientError as error:
                 raise ChangeRefused(
-                    f"cannot update scale-in protection for {', '.join(map(arn_suffix, some))}: "
+                    f"cannot update scale-in protection for {', '.join(map(arn_suffix, batch))}: "
                     f"{aws_error_message(error)}"
                 ) from error
-            failures += answer.get("failures", [])
+            failures += response.get("failures", [])
         return failures

@@ -1,4 +1,8 @@
-"""Suspends a service's automatic scaling during a deployment, and restores its earlier state."""
+"""Suspends a service's auto scaling during a deployment, and restores its earlier state.
+
+A *record* is a tag on the scalable target. It names the deployment, and the scaling activities that
+were already suspended before it.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +18,11 @@ from quorumshift.domain.deployment.scaling_suspension import (
 )
 from quorumshift.domain.errors import ChangeRefused
 
-_WHICH: dict[str, Any] = {
+_TARGET_TYPE: dict[str, Any] = {
     "ServiceNamespace": "ecs",
     "ScalableDimension": "ecs:service:DesiredCount",
 }
-_EVERYTHING = frozenset(SUSPENSIONS)
+_ALL_SUSPENDED = frozenset(SUSPENSIONS)
 
 
 class ServiceScaling:
@@ -37,20 +41,24 @@ class ServiceScaling:
         target = self._target()
         if target is None:
             return False
-        arn, now = self._arn(target), _now(target)
-        known = self._records(arn)
-        if not known and now == _EVERYTHING:  # or a record was removed since the first read
-            now = _now(self._target() or target)
-        record = Suspension(deployment, next((one.before for one in known.values()), now))
-        if record != known.pop(deployment, None):
-            self._write(arn, record)
-        if known:
-            self._forget(arn, *known.values())
-        if now != _EVERYTHING:
-            self._set(_EVERYTHING)
-        if deployment not in self._records(arn):  # the cleanup after a stop saw nothing suspended
-            self._write(arn, record)
-        return now != _EVERYTHING
+        arn, current = self._resolve_arn(target), _get_suspended(target)
+        records = self._records(arn)
+        if not records and current == _ALL_SUSPENDED:
+            # Read again: a concurrent resume may have removed its record since the first read.
+            current = _get_suspended(self._target() or target)
+        record = Suspension(
+            deployment, next((earlier.before for earlier in records.values()), current)
+        )
+        if record != records.pop(deployment, None):
+            self._write_record(arn, record)
+        if records:
+            self._remove_records(arn, *records.values())
+        if current != _ALL_SUSPENDED:
+            self._set(_ALL_SUSPENDED)
+        if deployment not in self._records(arn):
+            # The cleanup after a stop ran before scaling was suspended, and removed the record.
+            self._write_record(arn, record)
+        return current != _ALL_SUSPENDED
 
     def resume(self, deployment: str) -> bool:
         """Restore the state from before this deployment suspended scaling. Returns whether there
@@ -58,34 +66,38 @@ class ServiceScaling:
         target = self._target()
         if target is None:
             return False
-        arn, now = self._arn(target), _now(target)
-        tags = self._tags(arn)
-        known = read_suspensions(tags).get(deployment)
-        if known is None and TAG + deployment in tags:
+        arn, current = self._resolve_arn(target), _get_suspended(target)
+        tags = self._read_tags(arn)
+        record = read_suspensions(tags).get(deployment)
+        if record is None and TAG + deployment in tags:
             raise ChangeRefused(
                 f"cannot parse the {TAG}{deployment} tag on scalable target {self._resource}, so "
                 "auto scaling was left unchanged. Resume auto scaling manually and remove the tag"
             )
-        if known is None:
+        if record is None:
             return False
-        wanted = known.after(now)
-        if wanted != now:
-            self._set(wanted)
-        self._forget(arn, known)
-        if wanted == now != _EVERYTHING and _now(self._target() or target) == _EVERYTHING:
-            self._set(wanted)  # a function that outlived a stop just suspended it
+        restored = record.after(current)
+        if restored != current:
+            self._set(restored)
+        self._remove_records(arn, record)
+        if (
+            restored == current != _ALL_SUSPENDED
+            and _get_suspended(self._target() or target) == _ALL_SUSPENDED
+        ):
+            self._set(restored)  # undo a concurrent suspend() from the stopped deployment
             return True
-        return wanted != now
+        return restored != current
 
     def suspended_for(self) -> str | None:
-        """A deployment that has a record, a readable one first; ``None``: there is no record."""
+        """Return the ID of a deployment that has a record, if any. Prefer a record that can be
+        parsed."""
         target = self._target()
-        tags = self._tags(self._arn(target)) if target else {}
-        named = [key.removeprefix(TAG) for key in tags if key.startswith(TAG)]
-        return min(read_suspensions(tags) or named, default=None)
+        tags = self._read_tags(self._resolve_arn(target)) if target else {}
+        deployments = [key.removeprefix(TAG) for key in tags if key.startswith(TAG)]
+        return min(read_suspensions(tags) or deployments, default=None)
 
     def fewest_tasks(self) -> int | None:
-        """The minimum task count of automatic scaling; ``None``: the service does not scale."""
+        """Return the minimum task count, or ``None`` if the service has no auto scaling."""
         target = self._target()
         return int(target["MinCapacity"]) if target else None
 
@@ -95,37 +107,39 @@ class ServiceScaling:
             "ScalableTargets",
             "NextToken",
             ResourceIds=[self._resource],
-            **_WHICH,
+            **_TARGET_TYPE,
         )
         return next(targets, None)
 
-    def _arn(self, target: dict[str, Any]) -> str:
+    def _resolve_arn(self, target: dict[str, Any]) -> str:
         """The target's ARN. Its description may lack it; then RegisterScalableTarget returns it,
         and changes nothing because it gets the present values."""
-        known = target.get("ScalableTargetARN")
-        return str(known or self._set(_now(target))["ScalableTargetARN"])
+        arn = target.get("ScalableTargetARN")
+        return str(arn or self._set(_get_suspended(target))["ScalableTargetARN"])
 
     def _records(self, arn: str) -> dict[str, Suspension]:
-        return read_suspensions(self._tags(arn))
+        return read_suspensions(self._read_tags(arn))
 
-    def _tags(self, arn: str) -> dict[str, str]:
+    def _read_tags(self, arn: str) -> dict[str, str]:
         return self._autoscaling.list_tags_for_resource(ResourceARN=arn).get("Tags") or {}
 
-    def _write(self, arn: str, record: Suspension) -> None:
+    def _write_record(self, arn: str, record: Suspension) -> None:
         self._autoscaling.tag_resource(ResourceARN=arn, Tags={record.key(): record.text()})
 
-    def _forget(self, arn: str, *records: Suspension) -> None:
-        self._autoscaling.untag_resource(ResourceARN=arn, TagKeys=[one.key() for one in records])
+    def _remove_records(self, arn: str, *records: Suspension) -> None:
+        self._autoscaling.untag_resource(
+            ResourceARN=arn, TagKeys=[record.key() for record in records]
+        )
 
-    def _set(self, wanted: frozenset[str]) -> dict[str, Any]:
+    def _set(self, activities: frozenset[str]) -> dict[str, Any]:
         return dict(
             self._autoscaling.register_scalable_target(
                 ResourceId=self._resource,
-                SuspendedState={name: name in wanted for name in SUSPENSIONS},
-                **_WHICH,
+                SuspendedState={name: name in activities for name in SUSPENSIONS},
+                **_TARGET_TYPE,
             )
         )
 
 
-def _now(target: dict[str, Any]) -> frozenset[str]:
+def _get_suspended(target: dict[str, Any]) -> frozenset[str]:
     return suspended(target.get("SuspendedState") or {})

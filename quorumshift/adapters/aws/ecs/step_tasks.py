@@ -69,14 +69,14 @@ class EcsStepTasks:
     def describe(self, arn: str) -> StepTask | None:
         """Return the task, if ECS shows it."""
         tasks = self.ecs.describe_tasks(cluster=self.cluster, tasks=[arn])["tasks"]
-        return self._parse(tasks[0]) if tasks else None
+        return self._parse_task(tasks[0]) if tasks else None
 
     def list_unfinished(self) -> list[str]:
         """Return the ARNs of the tasks that are starting, running or still shutting down."""
         arns = self._list("RUNNING")
         for chunk in chunks(self._list("STOPPED"), _MAX_DESCRIBED):
             tasks = self.ecs.describe_tasks(cluster=self.cluster, tasks=chunk)["tasks"]
-            arns += [task.arn for task in map(self._parse, tasks) if not task.has_stopped]
+            arns += [task.arn for task in map(self._parse_task, tasks) if not task.has_stopped]
         return arns
 
     def stop(self, arn: str, reason: str) -> None:
@@ -103,10 +103,10 @@ class EcsStepTasks:
         definitions = EcsTaskDefinitions(self.ecs, self._family, self.container, lambda: revision)
         contents = definitions.contents(revision)
         try:
-            wanted = build_step_definition(contents, self.container, command, self.raft_ports)
+            definition = build_step_definition(contents, self.container, command, self.raft_ports)
         except ValueError as error:
             raise PreDeployFailed(str(error)) from error
-        return definitions.with_contents(revision, wanted)
+        return definitions.with_contents(revision, definition)
 
     def _read_network_and_platform(self) -> dict[str, Any]:
         """Return the serving tasks' settings. CodeDeploy keeps them in the primary task set."""
@@ -114,7 +114,9 @@ class EcsStepTasks:
         if not response["services"]:
             raise PreDeployFailed(f"ECS service {self.service} was not found")
         service = response["services"][0]
-        primary = [one for one in service.get("taskSets", ()) if one["status"] == "PRIMARY"]
+        primary = [
+            task_set for task_set in service.get("taskSets", ()) if task_set["status"] == "PRIMARY"
+        ]
         settings = service | primary[0] if primary else service
         keys = ("networkConfiguration", "platformVersion")
         return {key: settings[key] for key in keys if settings.get(key)}
@@ -123,8 +125,8 @@ class EcsStepTasks:
         filters: dict[str, Any] = {"family": self._family, "desiredStatus": desired_status}
         return list(paginate(self.ecs.list_tasks, "taskArns", cluster=self.cluster, **filters))
 
-    def _parse(self, task: Mapping[str, Any]) -> StepTask:
-        containers = {one["name"]: one for one in task.get("containers", ())}
+    def _parse_task(self, task: Mapping[str, Any]) -> StepTask:
+        containers = {entry["name"]: entry for entry in task.get("containers", ())}
         container = containers.get(self.container, {})
         reasons = dict.fromkeys((task.get("stoppedReason"), container.get("reason")))
         return StepTask(

@@ -17,8 +17,8 @@ from quorumshift.domain.messages.execution import Event, EventType, Execution, P
 from quorumshift.domain.recovery.rollback import names_of_handovers
 
 LATEST = "latest"
-_PAGE = 200
-_TAIL = 20
+_PAGE_EVENTS = 200
+_TAIL_EVENTS = 20
 """How many events at the end of a history are sure to include the last entry of a state."""
 
 
@@ -30,12 +30,12 @@ class StepFunctionsExecutions:
         self._machine = machine
 
     def start(self, name: str, request: dict[str, Any]) -> tuple[Execution, bool]:
-        """Start an execution, or adopt the one with this name. Returns whether it is new.
+        """Start an execution, or reuse the one with this name. Return it and whether it's new.
 
         Raises ``InvalidRequest`` if the name was used for another request.
         """
-        if (known := self.find(name)) is not None:
-            return self._adopted(known, request), False
+        if (existing := self.find(name)) is not None:
+            return self._require_same_request(existing, request), False
         try:
             self._stepfunctions.start_execution(
                 stateMachineArn=self._machine, name=name, input=json.dumps(request)
@@ -43,18 +43,17 @@ class StepFunctionsExecutions:
         except ClientError as error:
             if aws_error_code(error) != "ExecutionAlreadyExists":
                 raise
-            return self._adopted(self.describe(self.arn(name)), request), False
+            return self._require_same_request(self.describe(self.arn(name)), request), False
         return self.describe(self.arn(name)), True
 
     def find(self, text: str) -> Execution | None:
-        """The execution with this ARN or name, or the ``latest``. ``None``: there is no such
-        one."""
+        """Look up an execution by ARN, name or the word ``latest``. Return ``None`` if there is
+        none."""
         if text == LATEST:
             return self.latest()
         arn = text if text.startswith("arn:") else self.arn(text)
-        if not arn.startswith(
-            self.arn("")
-        ):  # of another state machine, which must not be stopped here
+        # Ignore other state machines' executions, so that the caller can't stop one.
+        if not arn.startswith(self.arn("")):
             return None
         try:
             return self.describe(arn)
@@ -74,27 +73,35 @@ class StepFunctionsExecutions:
         return execution is not None and execution.running
 
     def latest(self) -> Execution | None:
-        """The newest running execution, or else the last one. One that was refused or skipped must
-        not hide the deployment that was in its way."""
+        """Return the newest running execution, or else the newest of any status. A rejected or
+        skipped execution must not hide the deployment that blocked it."""
         last = next(self.newest(1), None)
         if last is None or last.running:
             return last
-        return next((one for one in self.newest(1, statusFilter="RUNNING") if one.running), last)
+        return next(
+            (
+                execution
+                for execution in self.newest(1, statusFilter="RUNNING")
+                if execution.running
+            ),
+            last,
+        )
 
-    def newest(self, count: int, **which: Any) -> Iterator[Execution]:
-        """The last executions, newest first. ``which``: a filter of ListExecutions."""
-        listed = paginate(
+    def newest(self, count: int, **filters: Any) -> Iterator[Execution]:
+        """Yield up to ``count`` executions, newest first. ``filters`` are passed to
+        ListExecutions."""
+        summaries = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
             maxResults=min(count, 99),
-            **which,
+            **filters,
         )
-        for one in itertools.islice(listed, count):
-            yield self.describe(str(one["executionArn"]))
+        for summary in itertools.islice(summaries, count):
+            yield self.describe(str(summary["executionArn"]))
 
     def stop(self, arn: str, cause: str) -> None:
-        """Stop the execution and nothing else. One that has ended is not an error."""
+        """Stop the execution, but not its deployment. It's not an error if it has already ended."""
         self._stepfunctions.stop_execution(
             executionArn=arn, error="StoppedByRequest", cause=cause[:32768]
         )
@@ -102,7 +109,7 @@ class StepFunctionsExecutions:
     def place(self, arn: str) -> Position:
         """Read an execution's current state and last complete data from its history's end."""
         state = ""
-        for event in self._backwards(arn, _TAIL):
+        for event in self._read_events_backwards(arn, _TAIL_EVENTS):
             if event.type in (EventType.ENTERED, EventType.LEFT):
                 state = state or event.state
                 if event.document:
@@ -112,43 +119,42 @@ class StepFunctionsExecutions:
     def history(self, arn: str, after: int = 0) -> list[Event]:
         """The events after number ``after``, oldest first. They are read from the end, so that
         asking again is cheap, however long the history is."""
-        found: list[Event] = []
-        for event in self._backwards(arn, _PAGE if after == 0 else _TAIL):
+        events: list[Event] = []
+        for event in self._read_events_backwards(arn, _PAGE_EVENTS if after == 0 else _TAIL_EVENTS):
             if event.number <= after:
                 break
-            found.append(event)
-        return found[::-1]
+            events.append(event)
+        return events[::-1]
 
     def arn(self, name: str) -> str:
         """The ARN of the execution with this name."""
         return self._machine.replace(":stateMachine:", ":execution:") + f":{name}"
 
-    def _adopted(self, known: Execution, request: dict[str, Any]) -> Execution:
-        asked, was = _what(request), _what(known.request)
-        if asked != was:
+    def _require_same_request(self, existing: Execution, request: dict[str, Any]) -> Execution:
+        requested, original = _drop_initiator(request), _drop_initiator(existing.request)
+        if requested != original:
             raise InvalidRequest(
-                f"execution {known.name} already exists with a different request "
-                f"({json.dumps(was)} instead of {json.dumps(asked)}); choose another "
+                f"execution {existing.name} already exists with a different request "
+                f"({json.dumps(original)} instead of {json.dumps(requested)}); choose another "
                 "--execution-name"
             )
-        return known
+        return existing
 
-    def _backwards(self, arn: str, page: int) -> Iterator[Event]:
-        found = paginate(
+    def _read_events_backwards(self, arn: str, page_size: int) -> Iterator[Event]:
+        raw_events = paginate(
             self._stepfunctions.get_execution_history,
             "events",
             executionArn=arn,
             reverseOrder=True,
-            maxResults=page,
+            maxResults=page_size,
         )
-        for one in found:
-            event = read_event(one)
+        for raw_event in raw_events:
+            event = read_event(raw_event)
             if event is not None:
                 yield event
 
 
-def _what(request: dict[str, Any]) -> dict[str, Any]:
-    """The request without its initiator."""
+def _drop_initiator(request: dict[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in request.items() if key != "initiator"}
 
 
@@ -161,28 +167,30 @@ class HandoverHistories:
         """The number of the last event that was returned, by the execution's ARN."""
 
     def news(self, deployment: str) -> list[Event]:
-        """The events of all handovers of this deployment since the last call, oldest first. Empty
-        without permission to read them: the deployment's own history has most of it. After an
-        error the next call returns them all."""
-        found: list[Event] = []
-        seen: dict[str, int] = {}
+        """Return the events of this deployment's handovers since the last call, oldest first.
+
+        Denied access is ignored, since the deployment's own history has most of the information. If
+        this raises, no event is lost: the next call returns them all.
+        """
+        new_events: list[Event] = []
+        last_numbers: dict[str, int] = {}
         try:
             for number, name in enumerate(names_of_handovers(deployment)):
                 arn = self._executions.arn(name)
-                events = self._after(arn, self._seen.get(arn, 0))
+                events = self._read_events_after(arn, self._seen.get(arn, 0))
                 if events is None and number > 0:
                     break  # reverse handovers are started in order
                 if events:
-                    seen[arn] = events[-1].number
-                    found += events
+                    last_numbers[arn] = events[-1].number
+                    new_events += events
         except ClientError as error:
             if aws_error_code(error) != "AccessDeniedException":
                 raise
-        self._seen |= seen
-        return sorted(found, key=lambda event: event.at)
+        self._seen |= last_numbers
+        return sorted(new_events, key=lambda event: event.at)
 
-    def _after(self, arn: str, number: int) -> list[Event] | None:
-        """An execution's events since the last call; ``None``: there is no such execution."""
+    def _read_events_after(self, arn: str, number: int) -> list[Event] | None:
+        """Return the events after event ``number``, or ``None`` if the execution doesn't exist."""
         try:
             return self._executions.history(arn, number)
         except ClientError as error:

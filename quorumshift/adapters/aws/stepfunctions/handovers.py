@@ -1,4 +1,8 @@
-"""Starts and resumes executions of the state machine ``handover``, and reads their state."""
+"""Starts and resumes ``handover`` executions, and tracks and wakes ``deploy`` executions.
+
+``names_of_handovers`` lists a deployment's execution names: first the forward handover, then each
+possible reverse handover. To *resume* is to redrive an execution that someone stopped.
+"""
 
 from __future__ import annotations
 
@@ -20,31 +24,28 @@ from quorumshift.ports.deployments import RECONCILE
 from quorumshift.ports.system import Clock
 
 _SUCCEEDED = "SUCCEEDED"
-_TRIES = 30
-"""How often votes are moved to blue before a deployment goes on. A try that gets stuck takes forty
-minutes, and ECS waits for a day."""
-_RECENT = 100
+_MAX_ATTEMPTS_TO_BLUE = 30
+"""Limits the attempts to move the votes to blue before a deployment continues. A stuck attempt
+takes forty minutes, and ECS waits for a day."""
+_MAX_HANDOVERS_SEARCHED = 100
 """How many executions are searched for one of the same cause. A day has fewer."""
-_RUNS = ("RUNNING", "PENDING_REDRIVE")
-_MOST = 1000
+_RUNNING_STATUSES = ("RUNNING", "PENDING_REDRIVE")
+_MAX_DEPLOYS_SEARCHED = 1000
 NEXT_WAIT_SECONDS = 4
 """How long to wait for the next token. An execution has none while it polls, and that poll may have
 begun before the event. It is shorter than a client's read timeout."""
-_AT_ONCE = 10
-"""The most messages that one call of ReceiveMessage returns."""
-_OVER = ("TaskTimedOut", "TaskDoesNotExist", "InvalidToken")
+_MAX_MESSAGES_PER_CALL = 10
+_EXPIRED_TOKEN_CODES = ("TaskTimedOut", "TaskDoesNotExist", "InvalidToken")
 
 
 @dataclass(frozen=True, slots=True)
 class HandoverExecution:
     """The state of one execution.
 
-    ``name``: the execution's.
-    ``running``: it has not ended.
     ``redriven``: it was resumed once.
     ``resumable``: somebody stopped it, and it can still be resumed.
     ``hook``: the hook invocation that it was started for.
-    ``why``: why it ended.
+    ``why``: the cause of its failure, or else its status.
     ``ended``: epoch seconds; 0 while it runs.
     """
 
@@ -73,21 +74,22 @@ class StepFunctionsHandovers:
         self._machine = machine
 
     def start(self, deployment: str, hook: str, goal: Colour) -> bool:
-        """Move the votes to ``goal``, and then complete the invocation ``hook`` (empty: none).
+        """Start moving the votes to ``goal``. The execution then completes the ``hook`` invocation,
+        if any.
 
-        The same invocation twice starts one execution. Returns ``False`` if an execution for
-        another invocation has the name. A move to blue has more attempts: nothing goes on before
-        the votes are there.
+        Repeating the call starts no second execution, except that a move to blue that has ended is
+        tried again: the deployment can't continue until blue has the votes. Returns ``False`` if
+        the name belongs to another invocation's execution.
         """
         name = f"{deployment}-{goal.value}"
-        again = range(2, _TRIES + 1) if goal is Colour.BLUE else ()
-        for each in (name, *(f"{name}-try-{number}" for number in again)):
-            if self._start(each, HandoverInput(deployment, hook, goal)):
+        retries = range(2, _MAX_ATTEMPTS_TO_BLUE + 1) if goal is Colour.BLUE else ()
+        for attempt_name in (name, *(f"{name}-try-{number}" for number in retries)):
+            if self._start(attempt_name, HandoverInput(deployment, hook, goal)):
                 return True
-            known = self._describe(each)
-            if known is None or known.hook != hook:
+            handover = self._describe(attempt_name)
+            if handover is None or handover.hook != hook:
                 return False
-            if known.running:
+            if handover.running:
                 break
         return True
 
@@ -101,14 +103,16 @@ class StepFunctionsHandovers:
         names, name = names_of_handovers(deployment), execution.rpartition(":")[2]
         if name not in names:
             return False
-        own = self._describe(name)
-        if own is not None and own.redriven:
-            return own.running
-        at = names.index(name)
-        before = [self._describe(other) for other in names[:at]]
-        if any(one.running for one in before if one) or any(map(self._describe, names[at + 1 :])):
+        stopped = self._describe(name)
+        if stopped is not None and stopped.redriven:
+            return stopped.running
+        index = names.index(name)
+        earlier = [self._describe(other) for other in names[:index]]
+        if any(handover.running for handover in earlier if handover) or any(
+            map(self._describe, names[index + 1 :])
+        ):
             return False
-        return self._resume(name)
+        return self._redrive(name)
 
     def hand_back(self, deployment: str) -> None:
         """Move the votes back to blue, unless an execution already does.
@@ -116,10 +120,10 @@ class StepFunctionsHandovers:
         A handover that still runs reverses by itself when it sees that the deployment was
         stopped. So does one that is resumed here.
         """
-        known = self._started(deployment)
-        if any(one.running for one in known):
+        handovers = self._list_started(deployment)
+        if any(handover.running for handover in handovers):
             return
-        if known and known[-1].resumable and self._resume(known[-1].name):
+        if handovers and handovers[-1].resumable and self._redrive(handovers[-1].name):
             return
         for name in names_of_handovers(deployment)[1:]:
             if self._start(name, HandoverInput(deployment, "", Colour.BLUE)):
@@ -128,27 +132,38 @@ class StepFunctionsHandovers:
     def state(self, deployment: str) -> ReverseHandovers:
         """Read the state of the handover and of the reverse handovers. An execution that can be
         resumed does not count as ended."""
-        known = self._started(deployment)
-        ended = [one for one in known if one.name != names_of_handovers(deployment)[0]]
+        handovers = self._list_started(deployment)
+        ended = [
+            handover for handover in handovers if handover.name != names_of_handovers(deployment)[0]
+        ]
         if ended and (ended[-1].running or ended[-1].resumable):
             del ended[-1]
-        why = ended[-1].why if ended else ""
-        return ReverseHandovers(any(one.running for one in known), len(ended), why)
+        last_outcome = ended[-1].why if ended else ""
+        return ReverseHandovers(
+            any(handover.running for handover in handovers), len(ended), last_outcome
+        )
 
     def succeeded(self, deployment: str, by: float) -> bool | None:
-        """Whether the deployment's handover succeeded; ``None``: not known yet."""
-        known = self._describe(names_of_handovers(deployment)[0])
-        if known is None or known.running or (known.resumable and known.ended > by):
+        """Whether the forward handover succeeded. Return ``None`` if it hasn't started, is running,
+        or was stopped after ``by`` (epoch seconds) and may be resumed."""
+        handover = self._describe(names_of_handovers(deployment)[0])
+        if handover is None or handover.running or (handover.resumable and handover.ended > by):
             return None
-        return known.why == _SUCCEEDED
+        return handover.why == _SUCCEEDED
 
     def unanswered(self, deployment: str, by: float) -> str:
-        """The hook invocation of the deployment's handover. Empty if the handover succeeded, and so
-        completed it, or if it ended after ``by``, because it may still be resumed."""
-        known = self._describe(names_of_handovers(deployment)[0])
-        if known is None or known.running or known.why == _SUCCEEDED or known.ended > by:
+        """Return the hook invocation that a failed forward handover left incomplete, or an empty
+        string. A handover that ended after ``by`` (epoch seconds) doesn't count, as it may be
+        resumed."""
+        handover = self._describe(names_of_handovers(deployment)[0])
+        if (
+            handover is None
+            or handover.running
+            or handover.why == _SUCCEEDED
+            or handover.ended > by
+        ):
             return ""
-        return known.hook
+        return handover.hook
 
     def reconcile(self, cause: str) -> str:
         """Start a handover outside any deployment, named after its cause.
@@ -159,36 +174,41 @@ class StepFunctionsHandovers:
         step may be done twice.
         """
         name = f"{RECONCILE}{cause}"
-        before = paginate(
+        succeeded = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
             statusFilter="SUCCEEDED",
-            maxResults=_RECENT,
+            maxResults=_MAX_HANDOVERS_SEARCHED,
         )
-        recent = itertools.islice(before, _RECENT)
-        ended = sum(str(one["name"]).startswith(name) for one in recent)
-        name = f"{name}-{ended + 1}" if ended else name
+        recent = itertools.islice(succeeded, _MAX_HANDOVERS_SEARCHED)
+        earlier_runs = sum(str(handover["name"]).startswith(name) for handover in recent)
+        name = f"{name}-{earlier_runs + 1}" if earlier_runs else name
         return name if self._start(name, HandoverInput(goal=Colour.BLUE)) else ""
 
     def running(self) -> tuple[str, ...]:
         """The names of all running handovers. ListExecutions may be out of date."""
-        found = paginate(
+        handovers = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
             statusFilter="RUNNING",
         )
-        return tuple(str(one["name"]) for one in found)
+        return tuple(str(handover["name"]) for handover in handovers)
 
-    def _started(self, deployment: str) -> list[HandoverExecution]:
+    def _list_started(self, deployment: str) -> list[HandoverExecution]:
         """The handovers that were started for a deployment, in order."""
-        return [found for name in names_of_handovers(deployment) if (found := self._describe(name))]
+        return [
+            handover
+            for name in names_of_handovers(deployment)
+            if (handover := self._describe(name))
+        ]
 
-    def _start(self, name: str, asked: HandoverInput) -> bool:
+    def _start(self, name: str, handover_input: HandoverInput) -> bool:
+        """Start an execution. Return ``False`` if Step Functions reports that its name is taken."""
         try:
             self._stepfunctions.start_execution(
-                stateMachineArn=self._machine, name=name, input=asked.text()
+                stateMachineArn=self._machine, name=name, input=handover_input.text()
             )
         except ClientError as error:
             if aws_error_code(error) == "ExecutionAlreadyExists":
@@ -196,7 +216,8 @@ class StepFunctionsHandovers:
             raise
         return True
 
-    def _resume(self, name: str) -> bool:
+    def _redrive(self, name: str) -> bool:
+        """Redrive an execution, and return whether it's now running."""
         try:
             self._stepfunctions.redrive_execution(
                 executionArn=self._arn(name), clientToken=f"{name}-resumed"
@@ -204,8 +225,8 @@ class StepFunctionsHandovers:
         except ClientError as error:
             if aws_error_code(error) != "ExecutionNotRedrivable":
                 raise
-            now = self._describe(name)
-            return now is not None and now.running  # the operator has resumed it already
+            handover = self._describe(name)
+            return handover is not None and handover.running  # the operator has resumed it already
         return True
 
     def _arn(self, name: str) -> str:
@@ -213,21 +234,21 @@ class StepFunctionsHandovers:
 
     def _describe(self, name: str) -> HandoverExecution | None:
         try:
-            found = self._stepfunctions.describe_execution(executionArn=self._arn(name))
+            response = self._stepfunctions.describe_execution(executionArn=self._arn(name))
         except ClientError as error:
             if aws_error_code(error) == "ExecutionDoesNotExist":
                 return None
             raise
         return HandoverExecution(
             name=name,
-            running=found["status"] == "RUNNING",
-            redriven=bool(found.get("redriveCount")),
-            resumable=found["status"] == "ABORTED"
-            and not found.get("redriveCount")
-            and found.get("redriveStatus") != "NOT_REDRIVABLE",
-            hook=HandoverInput.read(json.loads(found.get("input") or "{}")).hook,
-            why=str(found.get("cause") or found["status"]),
-            ended=found["stopDate"].timestamp() if found.get("stopDate") else 0.0,
+            running=response["status"] == "RUNNING",
+            redriven=bool(response.get("redriveCount")),
+            resumable=response["status"] == "ABORTED"
+            and not response.get("redriveCount")
+            and response.get("redriveStatus") != "NOT_REDRIVABLE",
+            hook=HandoverInput.read(json.loads(response.get("input") or "{}")).hook,
+            why=str(response.get("cause") or response["status"]),
+            ended=response["stopDate"].timestamp() if response.get("stopDate") else 0.0,
         )
 
 
@@ -241,32 +262,35 @@ class StepFunctionsFollowers:
         self._clock = clock
 
     def seconds_since_end(self, mark: str) -> float | None:
-        """Seconds since the execution ended, if it is among the last thousand. Its status is read
-        with DescribeExecution, because the list may be out of date."""
-        listed = paginate(
+        """Return the seconds since the execution whose ARN hashes to ``mark`` ended, or ``None`` if
+        it's running or isn't among the last thousand.
+
+        Its status comes from DescribeExecution, because the list may be out of date.
+        """
+        executions = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
             maxResults=100,
         )
-        for one in itertools.islice(listed, _MOST):
-            if build_metadata(one["executionArn"], "none:0").execution == mark:
-                return self._seconds_since_end(one["executionArn"])
+        for execution in itertools.islice(executions, _MAX_DEPLOYS_SEARCHED):
+            if build_metadata(execution["executionArn"], "none:0").execution == mark:
+                return self._seconds_since_end(execution["executionArn"])
         return None
 
     def _seconds_since_end(self, arn: str) -> float | None:
-        found = self._stepfunctions.describe_execution(executionArn=arn)
-        if found["status"] in _RUNS:
+        response = self._stepfunctions.describe_execution(executionArn=arn)
+        if response["status"] in _RUNNING_STATUSES:
             return None
-        ended = found.get("stopDate")
+        ended = response.get("stopDate")
         return self._clock.now() - ended.timestamp() if ended else 0.0
 
 
 class Waits:
-    """Ends a wait of ``deploy`` early.
+    """Wakes a ``deploy`` execution that's waiting between polls.
 
-    Each wait puts ``{"token", "since"}`` into a queue (its URL). A token that was received stays
-    hidden until SQS deletes it, so nobody else has to.
+    Each wait sends its task ``token`` and start time (``since``) to the SQS ``queue`` (a URL). A
+    received message stays hidden until SQS expires it, so it needn't be deleted.
     """
 
     def __init__(self, sqs: Any, stepfunctions: Any, queue: str, clock: Clock) -> None:
@@ -278,24 +302,30 @@ class Waits:
     def wake(self) -> bool:
         """End the current wait, or the next one. Returns whether there was one. Raises
         ``Transient``."""
-        while waits := self._received():
-            if any(self._end(since, token) for since, token in sorted(waits, reverse=True)):
+        while waits := self._receive_waits():
+            if any(self._end_wait(since, token) for since, token in sorted(waits, reverse=True)):
                 return True
         return False
 
-    def _received(self) -> list[tuple[float, str]]:
-        answer = self._sqs.receive_message(
-            QueueUrl=self._queue, MaxNumberOfMessages=_AT_ONCE, WaitTimeSeconds=NEXT_WAIT_SECONDS
+    def _receive_waits(self) -> list[tuple[float, str]]:
+        """Receive a batch of waits, each as its start time and task token."""
+        response = self._sqs.receive_message(
+            QueueUrl=self._queue,
+            MaxNumberOfMessages=_MAX_MESSAGES_PER_CALL,
+            WaitTimeSeconds=NEXT_WAIT_SECONDS,
         )
-        waits = (json.loads(one["Body"]) for one in answer.get("Messages", ()))
-        return [(datetime.fromisoformat(one["since"]).timestamp(), one["token"]) for one in waits]
+        waits = (json.loads(message["Body"]) for message in response.get("Messages", ()))
+        return [
+            (datetime.fromisoformat(wait["since"]).timestamp(), wait["token"]) for wait in waits
+        ]
 
-    def _end(self, since: float, token: str) -> bool:
+    def _end_wait(self, since: float, token: str) -> bool:
+        """Complete a wait's task. Return ``False`` if the wait is already over."""
         output = json.dumps(woken_after(self._clock.now() - since))
         try:
             self._stepfunctions.send_task_success(taskToken=token, output=output)
         except ClientError as error:
-            if aws_error_code(error) not in _OVER:
+            if aws_error_code(error) not in _EXPIRED_TOKEN_CODES:
                 raise
             return False
         return True

@@ -14,40 +14,42 @@ from typing import Any
 from quorumshift.domain.execution_state import CaughtError
 from quorumshift.domain.messages.execution import Event, EventType, Execution
 
-_ENDS = ("ExecutionSucceeded", "ExecutionFailed", "ExecutionAborted", "ExecutionTimedOut")
+_FINAL_EVENTS = ("ExecutionSucceeded", "ExecutionFailed", "ExecutionAborted", "ExecutionTimedOut")
 
 
 def read_event(event: Mapping[str, Any]) -> Event | None:
-    """One event of GetExecutionHistory; ``None`` for an event that nobody needs."""
+    """Parse an event from GetExecutionHistory, or return ``None`` for a type that we don't use."""
     kind, number, at = str(event["type"]), int(event["id"]), seconds(event["timestamp"])
     if entered := event.get("stateEnteredEventDetails"):
         return Event(number, at, EventType.ENTERED, str(entered["name"]))
-    if left := event.get("stateExitedEventDetails"):
-        document = _document(left.get("output"))
-        return Event(number, at, EventType.LEFT, str(left["name"]), document)
-    details = _details(event)
+    if exited := event.get("stateExitedEventDetails"):
+        document = _parse_json_object(exited.get("output"))
+        return Event(number, at, EventType.LEFT, str(exited["name"]), document)
+    details = _find_details(event)
     if kind == "ExecutionStarted":
         return Event(number, at, EventType.STARTED)
     if kind == "ExecutionRedriven":
         return Event(number, at, EventType.REDRIVEN, count=int(details.get("redriveCount") or 1))
-    if kind not in _ENDS and not kind.endswith(("Failed", "TimedOut")):
+    if kind not in _FINAL_EVENTS and not kind.endswith(("Failed", "TimedOut")):
         return None
-    mark = EventType.ENDED if kind in _ENDS else EventType.FAILED
-    error, cause = _freed(details)
-    return Event(number, at, mark, error=error or _nameless(mark, kind), cause=cause)
+    event_type = EventType.ENDED if kind in _FINAL_EVENTS else EventType.FAILED
+    error, cause = _parse_failure(details)
+    return Event(
+        number, at, event_type, error=error or _default_error_name(event_type, kind), cause=cause
+    )
 
 
-def read_execution(found: Mapping[str, Any]) -> Execution:
-    """Read the answer of DescribeExecution."""
-    stopped = found.get("stopDate")
-    error, cause = _freed(found)
+def read_execution(response: Mapping[str, Any]) -> Execution:
+    """Parse a DescribeExecution response."""
+    stopped = response.get("stopDate")
+    error, cause = _parse_failure(response)
     return Execution(
-        id=str(found["executionArn"]),
-        name=str(found["name"]),
-        status=str(found["status"]),
-        started=seconds(found["startDate"]),
+        id=str(response["executionArn"]),
+        name=str(response["name"]),
+        status=str(response["status"]),
+        started=seconds(response["startDate"]),
         stopped=seconds(stopped) if stopped else None,
-        request=_document(found.get("input")),
+        request=_parse_json_object(response.get("input")),
         error=error,
         cause=cause,
     )
@@ -61,12 +63,12 @@ def seconds(time: Any) -> float:
     return float(time.timestamp() if isinstance(time, datetime) else time)
 
 
-def _details(event: Mapping[str, Any]) -> Mapping[str, Any]:
-    found = (value for key, value in event.items() if key.endswith("EventDetails"))
-    return next(found, None) or {}
+def _find_details(event: Mapping[str, Any]) -> Mapping[str, Any]:
+    details = (value for key, value in event.items() if key.endswith("EventDetails"))
+    return next(details, None) or {}
 
 
-def _freed(details: Mapping[str, Any]) -> tuple[str, str]:
+def _parse_failure(details: Mapping[str, Any]) -> tuple[str, str]:
     """Return a failure's error and cause, without Lambda's JSON around the cause."""
     if not details.get("error"):
         return "", str(details.get("cause") or "")
@@ -74,11 +76,13 @@ def _freed(details: Mapping[str, Any]) -> tuple[str, str]:
     return failure.name, failure.message
 
 
-def _nameless(mark: EventType, kind: str) -> str:
-    return kind if mark is EventType.FAILED else ""
+def _default_error_name(event_type: EventType, kind: str) -> str:
+    """Name a failure that has no error after its AWS event type, unless the event ends the
+    execution."""
+    return kind if event_type is EventType.FAILED else ""
 
 
-def _document(text: str | None) -> dict[str, Any]:
+def _parse_json_object(text: str | None) -> dict[str, Any]:
     try:
         value = json.loads(text or "{}")
     except ValueError:  # cut off: a history shortens data that is too long

@@ -16,36 +16,48 @@ from quorumshift.domain.last_execution import LastExecution
 
 @dataclass(frozen=True, slots=True)
 class StepFunctionsSequence:
-    """Implements ``ports.ExecutionSequence``. ``machine``: its ARN."""
+    """Implements ``ports.ExecutionSequence`` for the state machine with the ARN ``machine``.
+    ``steps`` is the Step Functions client. A search without a match returns an empty
+    ``LastExecution``."""
 
     steps: Any
     machine: str
 
     def last(self, status: str = "") -> LastExecution:
         """The newest execution, or the newest with this status."""
-        which = {"statusFilter": status} if status else {}
-        return next(self._newest_first(maxResults=1, **which), LastExecution())
+        filters = {"statusFilter": status} if status else {}
+        return next(self._newest_first(maxResults=1, **filters), LastExecution())
 
     def last_of(self, kind: str, since: float) -> LastExecution:
-        """See ``ports.ExecutionSequence``."""
-        recent = takewhile(lambda one: (one.stopped or since) >= since, self._newest_first())
-        return next((one for one in recent if one.name.startswith(f"{kind}-")), LastExecution())
-
-    def find(self, is_it: Callable[[str], bool]) -> LastExecution:
-        """See ``ports.ExecutionSequence``."""
+        """Find the newest execution named ``<kind>-…``. Stop searching at the first execution that
+        ended before ``since`` (epoch seconds)."""
+        recent = takewhile(
+            lambda execution: (execution.stopped or since) >= since, self._newest_first()
+        )
         return next(
-            (one for one in islice(self._newest_first(), 100) if is_it(one.arn)), LastExecution()
+            (execution for execution in recent if execution.name.startswith(f"{kind}-")),
+            LastExecution(),
         )
 
-    def _newest_first(self, **which: Any) -> Iterator[LastExecution]:
+    def find(self, is_it: Callable[[str], bool]) -> LastExecution:
+        """Find the execution whose ARN satisfies the predicate, among the newest hundred."""
+        return next(
+            (execution for execution in islice(self._newest_first(), 100) if is_it(execution.arn)),
+            LastExecution(),
+        )
+
+    def _newest_first(self, **filters: Any) -> Iterator[LastExecution]:
         listing = self.steps.list_executions
-        for one in paginate(listing, "executions", stateMachineArn=self.machine, **which):
-            stopped = one["stopDate"].timestamp() if one.get("stopDate") else None
-            started = one["startDate"].timestamp()
-            yield LastExecution(one["executionArn"], one["name"], one["status"], started, stopped)
+        for execution in paginate(listing, "executions", stateMachineArn=self.machine, **filters):
+            stopped = execution["stopDate"].timestamp() if execution.get("stopDate") else None
+            started = execution["startDate"].timestamp()
+            yield LastExecution(
+                execution["executionArn"], execution["name"], execution["status"], started, stopped
+            )
 
     def start_after(self, last: str, kind: str, given: str) -> str:
-        """The name is made from that of the execution before, so only one caller succeeds."""
+        """Start the successor of the execution named ``last``, and return its name. The name is
+        derived from ``last``, so concurrent callers start only one execution."""
         name = f"{kind}-{hashlib.sha256(str(last or None).encode()).hexdigest()[:16]}"
         try:
             self.steps.start_execution(stateMachineArn=self.machine, name=name, input=given)
