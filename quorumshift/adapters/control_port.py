@@ -35,11 +35,9 @@ class BootstrapPort:
                 response = post(address, self._port, "/bootstrap", body, _TIMEOUT_SECONDS)
             except CallFailed as error:
                 return f"{address} did not respond to POST /bootstrap: {error}."
-            return (
-                ""
-                if response.status in SUCCESS
-                else f"{address} rejected the bootstrap request: {response}."
-            )
+            if response.status in SUCCESS:
+                return ""
+            return f"{address} rejected the bootstrap request: {response}."
 
         return list(filter(None, in_parallel(refusal, addresses)))
 

@@ -203,7 +203,8 @@ class GrpcProbe(HttpProbe):
         if urlsplit(url).netloc != self._listener:
             return super().get(url)
         host, port, method = split_url(url)
-        security, last_message = self._security(url), b""
+        security = self._security(url)
+        last_message = b""
         is_health_check = method == GRPC_TRIAL_METHOD
         authority = security.name or self._listener
         try:

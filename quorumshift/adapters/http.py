@@ -108,7 +108,8 @@ def split_url(url: str) -> tuple[str, int, str]:
     """Split a URL into host, port, and path with query."""
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)
-    return parts.hostname or "", port, (parts.path or "/") + (parts.query and f"?{parts.query}")
+    query = f"?{parts.query}" if parts.query else ""
+    return parts.hostname or "", port, (parts.path or "/") + query
 
 
 @contextlib.contextmanager
@@ -177,7 +178,8 @@ def _request_once(
         **({security.header: security.token} if security.token else {}),
     }
     connection = http.client.HTTPConnection("", port)
-    connection.host, connection.default_port = host, 443 if security.tls else 80
+    connection.host = host
+    connection.default_port = 443 if security.tls else 80
     idle = pool.take(address) if pool else None
     connection.sock = sock = idle or connect(host, port, min(seconds, connect_seconds), security)
     with contextlib.closing(connection), awaiting_reply(port, seconds):
@@ -233,7 +235,8 @@ def post(
     A body that isn't a JSON object raises ``NoReply`` if ``strict``, and otherwise becomes the
     response's message.
     """
-    deadline, reused = Deadline(seconds), pool is not None and pool.has(address)
+    deadline = Deadline(seconds)
+    reused = pool is not None and pool.has(address)
     connect_limit = CONNECT_SECONDS if isinstance(body, Upload) else seconds
     try:
         with request(

@@ -98,7 +98,8 @@ class HttpProbe:
         self, url: str, seconds: float, headers: dict[str, str]
     ) -> AbstractContextManager[HTTPResponse]:
         security = self._security(url)
-        headers |= {"Host": security.name} if security.name else {}
+        if security.name:
+            headers["Host"] = security.name
         return http.request(*http.split_url(url), {}, seconds, security, "GET", headers=headers)
 
     def _security(self, url: str) -> Security:

@@ -90,7 +90,8 @@ class Account:
         """The ARN of a resource of this account and region. Raises ``ObservationFailed``."""
         with readable_errors(self._names):
             caller = str(self.client("sts").get_caller_identity()["Arn"]).split(":")
-        return f"arn:{caller[1]}:{service}:{self.region}:{caller[4]}:{resource}"
+        partition, account = caller[1], caller[4]
+        return f"arn:{partition}:{service}:{self.region}:{account}:{resource}"
 
 
 def cli_options(region: str, profile: str | None) -> list[str]:

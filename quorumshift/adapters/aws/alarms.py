@@ -45,11 +45,9 @@ def find_serving_alarms(
 def _list_target_groups(alarm: dict[str, Any]) -> set[str]:
     """Return the target group of each of the alarm's metrics, or "" for a metric without one."""
     queries = alarm.get("Metrics") or ()
-    metrics = [query["MetricStat"]["Metric"] for query in queries if "MetricStat" in query] or [
-        alarm
-    ]
+    metrics = [query["MetricStat"]["Metric"] for query in queries if "MetricStat" in query]
     groups = set()
-    for metric in metrics:
+    for metric in metrics or [alarm]:  # a single-metric alarm has its own dimensions
         dimensions = {
             dimension["Name"]: dimension["Value"] for dimension in metric.get("Dimensions") or ()
         }

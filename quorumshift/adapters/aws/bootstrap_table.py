@@ -60,7 +60,7 @@ class BootstrapTable:
 
     def _build_error(self, verb: str, error: ClientError) -> Transient:
         return Transient(
-            f"cannot {verb} the bootstrap record in DynamoDB table {self._table} ({aws_error_code(error)}: "
-            f"{aws_error_message(error)}). If this persists, check that the table and the Lambda function's "
-            "role match the deployment stack"
+            f"cannot {verb} the bootstrap record in DynamoDB table {self._table} "
+            f"({aws_error_code(error)}: {aws_error_message(error)}). If this persists, check that "
+            "the table and the Lambda function's role match the deployment stack"
         )

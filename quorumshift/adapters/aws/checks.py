@@ -80,7 +80,8 @@ class CloudWatchMetrics:
             StartTime=datetime.fromtimestamp(since, UTC),
             EndTime=datetime.fromtimestamp(until, UTC),
         ):
-            name, status = names[result["Id"]], result.get("StatusCode")
+            name = names[result["Id"]]
+            status = result.get("StatusCode")
             if status not in _READ:  # FILL would make unread data look like no errors
                 raise Transient(f"CloudWatch could not read {name}: {status}")
             times = (time.timestamp() for time in result.get("Timestamps", ()))

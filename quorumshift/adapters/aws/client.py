@@ -88,7 +88,8 @@ def refuse_foreign_responses(
 
     A response with status 500 or above is left to botocore, which tries again.
     """
-    status, body = int(response_dict["status_code"]), response_dict["body"]
+    status = int(response_dict["status_code"])
+    body = response_dict["body"]
     content_type = str(response_dict["headers"].get("content-type") or "")
     if status >= 500:
         return
@@ -102,8 +103,8 @@ def refuse_foreign_responses(
         excerpt = f": {_quote(body)}" if isinstance(body, bytes) else ""
         raise Transient(
             f"the response to {operation_model.name} did not come from AWS (HTTP {status}, "
-            f"{content_type or 'no content type'}{excerpt}). Check your proxy and endpoint settings, then try "
-            "again"
+            f"{content_type or 'no content type'}{excerpt}). Check your proxy and endpoint "
+            "settings, then try again"
         )
 
 

@@ -63,8 +63,8 @@ class CodeBuilds:
             )
         except ClientError as error:
             raise BuildFailed(
-                f"CodeBuild could not start {self._project}: {aws_error_message(error)} ({aws_error_code(error)}). Run "
-                "`quorumshift doctor` to check the build project"
+                f"CodeBuild could not start {self._project}: {aws_error_message(error)} "
+                f"({aws_error_code(error)}). Run `quorumshift doctor` to check the build project"
             ) from error
         return str(build["build"]["id"])
 

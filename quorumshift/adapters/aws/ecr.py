@@ -112,9 +112,8 @@ class EcrImages:
                 return True
             arguments = self._repository(reference)
             names = [arguments.pop("repositoryName")]
-            (repository,) = self._ecr.describe_repositories(repositoryNames=names, **arguments)[
-                "repositories"
-            ]
+            response = self._ecr.describe_repositories(repositoryNames=names, **arguments)
+            (repository,) = response["repositories"]
         except (InvalidRequest, ClientError):
             return True
         exclusions = [
@@ -153,9 +152,8 @@ class EcrImages:
             {"imageDigest": reference.digest} if reference.digest else {"imageTag": reference.tag}
         )
         try:
-            details = self._ecr.describe_images(**self._repository(reference), imageIds=[image_id])[
-                "imageDetails"
-            ]
+            response = self._ecr.describe_images(**self._repository(reference), imageIds=[image_id])
+            details = response["imageDetails"]
         except ClientError as error:
             if aws_error_code(error) not in (
                 "ImageNotFoundException",
@@ -165,8 +163,8 @@ class EcrImages:
             details = []
         if not details:
             raise InvalidRequest(
-                f"image: {image!r} was not found in repository {reference.name}; push the image first, "
-                "or use an existing tag"
+                f"image: {image!r} was not found in repository {reference.name}; push the image "
+                "first, or use an existing tag"
             )
         digest = str(details[0]["imageDigest"])
         refuse_archived(reference, image, digest, str(details[0].get("imageStatus") or ""))

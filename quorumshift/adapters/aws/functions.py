@@ -63,7 +63,8 @@ def call_and_wait(
     """Like :func:`invoke_function`, but wait up to ten minutes for Lambda to reactivate an idle
     function. ``tell`` notifies the operator of the wait."""
     time = clock.SystemClock()
-    deadline, notified = time.now() + _MAX_REACTIVATION_SECONDS, False
+    deadline = time.now() + _MAX_REACTIVATION_SECONDS
+    notified = False
     while True:
         try:
             return call(lambdas, names, function, request)

@@ -45,9 +45,8 @@ def why_not_migrated(
     """Have ``function`` fill the guard's table, retrying for ``seconds``. Return the last problem,
     or an empty string on success. ``first`` means that the stack is new."""
     deadline = clock.now() + seconds
-    while (
-        problem := _try_migration(lambdas, function, {MIGRATE: True, FIRST: first})
-    ) and clock.now() < deadline:
+    event = {MIGRATE: True, FIRST: first}
+    while (problem := _try_migration(lambdas, function, event)) and clock.now() < deadline:
         clock.sleep(_PAUSE_SECONDS)
     return problem
 

@@ -26,7 +26,8 @@ Json = dict[str, Any]
 def handler(event: Json, context: object) -> None:
     """Reject the update if it would reset the weights. Always respond, or CloudFormation would
     wait."""
-    properties, physical_id = event["ResourceProperties"], event.get("PhysicalResourceId", "none")
+    properties = event["ResourceProperties"]
+    physical_id = event.get("PhysicalResourceId", "none")
     digest = hashlib.sha256(json.dumps(properties, sort_keys=True).encode()).hexdigest()
     refusal = ""
     if event["RequestType"] != "Delete" and digest != physical_id:
@@ -37,7 +38,8 @@ def handler(event: Json, context: object) -> None:
             refusal = (
                 f"Cannot read the listeners' target group weights: {str(error)[:500]}. Try again."
             )
-        physical_id = physical_id if refusal else digest
+        if not refusal:
+            physical_id = digest
     response = {
         **{key: event[key] for key in ("StackId", "RequestId", "LogicalResourceId")},
         "Status": "FAILED" if refusal else "SUCCESS",
@@ -85,7 +87,8 @@ def _list_route_actions(elbv2: Any, balancer: str) -> Iterator[tuple[str, Json]]
     """Each action of the load balancer's listeners and rules, with the name of its route."""
     for listener in _paginate(elbv2, "describe_listeners", "Listeners", LoadBalancerArn=balancer):
         arns = [certificate["CertificateArn"] for certificate in listener.get("Certificates") or ()]
-        name = route_name(listener["Port"], *arns, arns and listener.get("SslPolicy"))
+        tls_policy = listener.get("SslPolicy") if arns else None
+        name = route_name(listener["Port"], *arns, tls_policy)
         yield from ((name, action) for action in listener["DefaultActions"])
         for rule in _paginate(
             elbv2, "describe_rules", "Rules", ListenerArn=listener["ListenerArn"]

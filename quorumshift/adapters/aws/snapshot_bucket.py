@@ -41,8 +41,9 @@ class SnapshotBucket:
                     f"the S3 multipart upload for {location} no longer exists; try again"
                 ) from error
             raise SnapshotFailed(
-                f"could not save the snapshot to {location}: {aws_error_message(error)} ({aws_error_code(error)}). "
-                "Deploy the stacks again to restore the S3 bucket and its permissions"
+                f"could not save the snapshot to {location}: {aws_error_message(error)} "
+                f"({aws_error_code(error)}). Deploy the stacks again to restore the S3 bucket and "
+                "its permissions"
             ) from error
 
     def newest(self) -> SavedSnapshot | None:
@@ -99,7 +100,8 @@ class SnapshotBucket:
         destination = {"Bucket": self._bucket, "Key": name}
         new_upload = self._s3.create_multipart_upload(**destination, ChecksumAlgorithm="SHA256")
         upload = {**destination, "UploadId": new_upload["UploadId"]}
-        size, parts = 0, []
+        size = 0
+        parts = []
         try:
             for number, part in enumerate(_group_into_parts(pieces), 1):
                 digest = base64.b64encode(hashlib.sha256(part).digest()).decode()
@@ -120,8 +122,8 @@ class SnapshotBucket:
 
 def _build_read_error(location: str, error: ClientError) -> SnapshotFailed:
     return SnapshotFailed(
-        f"cannot read {location}: {aws_error_message(error)} ({aws_error_code(error)}). Deploy the stacks again to "
-        "restore the S3 bucket and its permissions"
+        f"cannot read {location}: {aws_error_message(error)} ({aws_error_code(error)}). Deploy "
+        "the stacks again to restore the S3 bucket and its permissions"
     )
 
 

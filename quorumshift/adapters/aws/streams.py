@@ -66,7 +66,8 @@ class Stream(Generic[T]):
         """Yield pages of values, newest first. Each hour without a write may cost an empty page, so
         pass ``since`` (epoch seconds) if older values aren't needed."""
         arguments: dict[str, Any] = {"logGroupName": self._group, "limit": _PAGE_EVENTS}
-        arguments |= {"startTime": int(since * 1000)} if since > 0 else {}
+        if since > 0:
+            arguments["startTime"] = int(since * 1000)
         try:
             for page in event_pages(self._logs, self._name, oldest_first=False, **arguments):
                 values = []
@@ -94,7 +95,8 @@ class LogStorage:
 
     def __init__(self, logs: Any, group: str, clock: Clock) -> None:
         self._where = logs, group, clock
-        self.evidence, self.sent = EvidenceLog(*self._where), SentMessageLog(logs, group)
+        self.evidence = EvidenceLog(*self._where)
+        self.sent = SentMessageLog(logs, group)
 
     def journal(self, kind: type[T], name: str, *, most: int) -> Stream[T]:
         """Return the journal in the stream ``name``. The size limit is ignored: streams aren't

@@ -66,9 +66,8 @@ class EcsInstances:
     def of_service(self, service: str) -> list[Instance]:
         """Return the instances that run the service's first 100 tasks."""
         arguments: dict[str, Any] = {"cluster": self._cluster}
-        arns = [*paginate(self._ecs.list_tasks, "taskArns", serviceName=service, **arguments)][
-            :_MAX_ARNS_PER_CALL
-        ]
+        all_arns = paginate(self._ecs.list_tasks, "taskArns", serviceName=service, **arguments)
+        arns = list(all_arns)[:_MAX_ARNS_PER_CALL]
         tasks = self._ecs.describe_tasks(tasks=arns, **arguments)["tasks"] if arns else ()
         instance_arns = sorted({arn for task in tasks if (arn := task.get("containerInstanceArn"))})
         return list(filter(None, self._look_up(instance_arns)))
@@ -125,9 +124,9 @@ def host_ports(definition: Json) -> dict[int, int]:
     """Map each container port to its host port, or to 0 if that's dynamic. Empty with awsvpc."""
     mode = definition.get("networkMode") or "bridge"
     return {
-        mapping["containerPort"]: mapping.get("hostPort") or 0
-        if mode == "bridge"
-        else mapping["containerPort"]
+        mapping["containerPort"]: (
+            (mapping.get("hostPort") or 0) if mode == "bridge" else mapping["containerPort"]
+        )
         for container in definition.get("containerDefinitions") or ()
         for mapping in container.get("portMappings") or ()
         if mode != "awsvpc" and "containerPort" in mapping

@@ -56,9 +56,8 @@ class EcsPlacements:
         The newest rebalancing event decides, unless a task was created after it (ECS Developer
         Guide, "Availability Zone service rebalancing service event messages").
         """
-        if len({task.get("availabilityZone") for task in tasks}) >= min(
-            len(tasks), _SUFFICIENT_ZONES
-        ):
+        zones = {task.get("availabilityZone") for task in tasks}
+        if len(zones) >= min(len(tasks), _SUFFICIENT_ZONES):
             return False
         events = (find(self.ecs, self.cluster, self.services[0]) or {}).get("events") or ()
         last = next(

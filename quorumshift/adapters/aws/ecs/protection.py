@@ -56,10 +56,12 @@ class EcsTaskProtection:
     def lock(self, tasks: Sequence[str], minutes: int) -> None:
         """Protect these tasks (ARNs), or protect them for longer. Raises ``ChangeRefused``, but not
         for a task that stops: no lock can keep it, and the next observation shows it as lost."""
-        protections, now = self._read_protections(tasks), self._clock.now()
+        protections = self._read_protections(tasks)
+        now = self._clock.now()
         # Include tasks that ECS didn't describe, so that it reports why they can't be protected.
         to_lock = [task for task in tasks if task not in protections]
-        key, renewed = key_at(TAG, now), {}
+        key = key_at(TAG, now)
+        renewed = {}
         for task, protection in protections.items():
             if record := record_for_lock(protection.record, protection.until, now, minutes):
                 self._write_record(task, key, record)
@@ -74,19 +76,19 @@ class EcsTaskProtection:
         for task, record in renewed.items():
             if all(arn_suffix(failure.get("arn")) != arn_suffix(task) for failure in failures):
                 self._write_record(task, f"{key}:renewed", record)
-        if first := next(
-            (failure for failure in failures if failure.get("reason") != _STOPPING), None
-        ):
+        errors = (failure for failure in failures if failure.get("reason") != _STOPPING)
+        if first := next(errors, None):
             raise ChangeRefused(
-                f"ECS refused to protect task {arn_suffix(first.get('arn'))}: {first.get('reason')} "
-                f"{first.get('detail', '')}; the number of protected tasks cannot exceed the "
-                "service's desired count"
+                f"ECS refused to protect task {arn_suffix(first.get('arn'))}: "
+                f"{first.get('reason')} {first.get('detail', '')}; the number of protected tasks "
+                "cannot exceed the service's desired count"
             )
 
     def release(self, tasks: Sequence[str]) -> None:
         """Release our locks: the tasks get the protection back that they had before, if any. Raises
         ``ChangeRefused``, but not for a task that is gone."""
-        protections, now = self._read_protections(tasks), self._clock.now()
+        protections = self._read_protections(tasks)
+        now = self._clock.now()
         restore_minutes = {
             task: minutes_to_restore(protection.record, protection.until, now)
             for task, protection in protections.items()
@@ -97,11 +99,11 @@ class EcsTaskProtection:
             if minutes:
                 arguments: dict[str, Any] = {"protectionEnabled": True, "expiresInMinutes": minutes}
                 failures += self._update_protection([task], **arguments)
-        errors = [protection for protection in failures if protection.get("reason") not in _GONE]
+        errors = [failure for failure in failures if failure.get("reason") not in _GONE]
         failed = {arn_suffix(failure.get("arn")) for failure in failures}
-        for task, failure in protections.items():
-            if failure.record and arn_suffix(task) not in failed:
-                self._remove_records(task, failure.keys)
+        for task, protection in protections.items():
+            if protection.record and arn_suffix(task) not in failed:
+                self._remove_records(task, protection.keys)
         if errors:
             raise ChangeRefused(
                 "ECS refused to remove scale-in protection from task "
@@ -165,9 +167,9 @@ class EcsTaskProtection:
             if _TASK_STOPPED_MESSAGE in aws_error_message(error):
                 return
             raise ChangeRefused(
-                f"cannot add the {TAG} tag to task {arn_suffix(task)}: {aws_error_message(error)}. The task was "
-                "not locked, because quorumshift needs this tag to distinguish its lock from other "
-                "scale-in protection"
+                f"cannot add the {TAG} tag to task {arn_suffix(task)}: "
+                f"{aws_error_message(error)}. The task was not locked, because quorumshift needs "
+                "this tag to distinguish its lock from other scale-in protection"
             ) from error
 
     def _remove_records(self, task: str, keys: list[str]) -> None:
@@ -179,7 +181,8 @@ class EcsTaskProtection:
             if _TASK_STOPPED_MESSAGE in aws_error_message(error):
                 return
             raise ChangeRefused(
-                f"cannot remove the {TAG} tag from task {arn_suffix(task)}: {aws_error_message(error)}"
+                f"cannot remove the {TAG} tag from task {arn_suffix(task)}: "
+                f"{aws_error_message(error)}"
             ) from error
 
     def _update_protection(self, tasks: Sequence[str], **arguments: Any) -> list[dict[str, Any]]:

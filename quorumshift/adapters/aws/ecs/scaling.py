@@ -41,7 +41,8 @@ class ServiceScaling:
         target = self._target()
         if target is None:
             return False
-        arn, current = self._resolve_arn(target), _get_suspended(target)
+        arn = self._resolve_arn(target)
+        current = _get_suspended(target)
         records = self._records(arn)
         if not records and current == _ALL_SUSPENDED:
             # Read again: a concurrent resume may have removed its record since the first read.
@@ -66,7 +67,8 @@ class ServiceScaling:
         target = self._target()
         if target is None:
             return False
-        arn, current = self._resolve_arn(target), _get_suspended(target)
+        arn = self._resolve_arn(target)
+        current = _get_suspended(target)
         tags = self._read_tags(arn)
         record = read_suspensions(tags).get(deployment)
         if record is None and TAG + deployment in tags:

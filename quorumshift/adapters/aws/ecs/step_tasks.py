@@ -56,9 +56,8 @@ class EcsStepTasks:
             )
         except ClientError as error:
             # An earlier attempt with different parameters has started the task.
-            if aws_error_code(error) == "ConflictException" and (
-                arns := error.response.get("resourceIds")
-            ):
+            arns = error.response.get("resourceIds")
+            if aws_error_code(error) == "ConflictException" and arns:
                 return str(arns[0])
             raise PreDeployFailed(aws_error_message(error)) from error
         if not response["tasks"]:

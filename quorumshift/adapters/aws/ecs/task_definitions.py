@@ -197,7 +197,8 @@ class EcsTaskDefinitions:
         """Explain why an irreversible deployment forbids a rollback to this revision, or return an
         empty string. With a ``digest``, also check a rollback to the live revision's earlier image.
         """
-        number, irreversible_number = revision_number(task_definition), None
+        number = revision_number(task_definition)
+        irreversible_number = None
         if task_definition != self.live():
             irreversible_number = overstepped(number, self._deployed())
         elif digest:
@@ -207,9 +208,9 @@ class EcsTaskDefinitions:
             return ""
         return (
             f"taskDefinition: {self._family}:{number} may not be able to read the current data, "
-            f"because the deployment of {self._family}:{irreversible_number} was marked irreversible. Deploy a "
-            "fix as a new image instead. If you have already converted the data back, deploy the "
-            "old image with `quorumshift deploy --image IMAGE`"
+            f"because the deployment of {self._family}:{irreversible_number} was marked "
+            "irreversible. Deploy a fix as a new image instead. If you have already converted the "
+            "data back, deploy the old image with `quorumshift deploy --image IMAGE`"
         )
 
     def why_self_promoting(self, task_definition: str) -> str:
@@ -315,9 +316,8 @@ class EcsTaskDefinitions:
         if problem := re.search(
             r"(?m)^(Invalid|Missing)(.*?)(, value: .*?)?(, valid .*)?$", report
         ):
-            raise InvalidRequest(
-                f"{file}: {problem[1]}{problem[2]}{problem[4] or ''}; fix the file"
-            )
+            kind, detail, _value, valid_types = problem.groups()
+            raise InvalidRequest(f"{file}: {kind}{detail}{valid_types or ''}; fix the file")
         # Accept a field that botocore doesn't know only if the live revision has it too.
         live_fields = {
             _strip_list_indexes(path) for path in newer(self.contents(self.live()), shape)
@@ -343,8 +343,11 @@ class EcsTaskDefinitions:
         """Return the ARN of an active revision with these contents: the live one, the newest one,
         or else a new one."""
         contents = {key: value for key, value in wanted.items() if key != "tags"}
-        live, active, tags = self.live(), self._list_active_arns(), wanted.get("tags", [])
-        for arn in dict.fromkeys([*([live] if live in active else []), *active[:1]]):
+        live = self.live()
+        active = self._list_active_arns()
+        tags = wanted.get("tags", [])
+        candidates = [live, *active[:1]] if live in active else active[:1]
+        for arn in dict.fromkeys(candidates):
             existing, existing_tags = self._read_contents_and_tags(arn)
             if not changes(existing, contents) and all(tag in existing_tags for tag in tags):
                 return arn
@@ -403,7 +406,8 @@ class EcsTaskDefinitions:
 
     def find_previous_number(self) -> int | None:
         """The number of the revision that served before the live one, if the history shows one."""
-        live = revision_number(arn := self.live())
+        arn = self.live()
+        live = revision_number(arn)
         previous_number = previous(live, self._deployed(), self.serving_digest(arn))
         # Rolling back from a stack update's copy to its original would change nothing.
         if previous_number and (original := self.original_number(live)) != live:
@@ -458,6 +462,6 @@ def _strip_list_indexes(path: str) -> str:
 def _build_copy_error(fields: Iterable[str], reason: str) -> InvalidRequest:
     return InvalidRequest(
         f"image: the running revision uses {', '.join(sorted(fields))}, which this version of "
-        f"quorumshift cannot copy ({reason}). Upgrade quorumshift, or register the revision yourself "
-        "and deploy it with taskDefinition"
+        f"quorumshift cannot copy ({reason}). Upgrade quorumshift, or register the revision "
+        "yourself and deploy it with taskDefinition"
     )

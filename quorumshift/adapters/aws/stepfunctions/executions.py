@@ -131,7 +131,8 @@ class StepFunctionsExecutions:
         return self._machine.replace(":stateMachine:", ":execution:") + f":{name}"
 
     def _require_same_request(self, existing: Execution, request: dict[str, Any]) -> Execution:
-        requested, original = _drop_initiator(request), _drop_initiator(existing.request)
+        requested = _drop_initiator(request)
+        original = _drop_initiator(existing.request)
         if requested != original:
             raise InvalidRequest(
                 f"execution {existing.name} already exists with a different request "

@@ -100,7 +100,8 @@ class StepFunctionsHandovers:
         This works once, and not if another execution works on the deployment or came later. The
         caller must know that it was stopped: DescribeExecution may be out of date.
         """
-        names, name = names_of_handovers(deployment), execution.rpartition(":")[2]
+        names = names_of_handovers(deployment)
+        name = execution.rpartition(":")[2]
         if name not in names:
             return False
         stopped = self._describe(name)
@@ -108,9 +109,9 @@ class StepFunctionsHandovers:
             return stopped.running
         index = names.index(name)
         earlier = [self._describe(other) for other in names[:index]]
-        if any(handover.running for handover in earlier if handover) or any(
-            map(self._describe, names[index + 1 :])
-        ):
+        if any(handover.running for handover in earlier if handover):
+            return False
+        if any(map(self._describe, names[index + 1 :])):
             return False
         return self._redrive(name)
 

@@ -19,7 +19,9 @@ _FINAL_EVENTS = ("ExecutionSucceeded", "ExecutionFailed", "ExecutionAborted", "E
 
 def read_event(event: Mapping[str, Any]) -> Event | None:
     """Parse an event from GetExecutionHistory, or return ``None`` for a type that we don't use."""
-    kind, number, at = str(event["type"]), int(event["id"]), seconds(event["timestamp"])
+    kind = str(event["type"])
+    number = int(event["id"])
+    at = seconds(event["timestamp"])
     if entered := event.get("stateEnteredEventDetails"):
         return Event(number, at, EventType.ENTERED, str(entered["name"]))
     if exited := event.get("stateExitedEventDetails"):
