@@ -24,12 +24,12 @@ class NodeCredentials:
     """The nodes' client credentials. Certificates and key are PEM text; an empty field
     is unused.
 
-    ``ca``: the authorities that sign the nodes' certificates; empty: the system's.
+    ``ca``: the CAs that sign the nodes' certificates, by default the system's CAs.
     ``certificate``, ``key``: the client's own.
     ``username``, ``password``: of a user who may change the members.
     ``token``: a bearer token.
     ``previous``: the secret's version before this one. While a deployment rotates the password or
-    the authority, some nodes still have that.
+    the CA, some nodes still use the previous version.
     """
 
     ca: str = ""
@@ -116,7 +116,7 @@ class Access:
         try:
             credentials = self._read()
         except Transient:
-            if not self._fresh_until:
+            if not self._fresh_until:  # the secret was never loaded
                 raise
             self._fresh_until = now + ahead + _RETRY_SECONDS
             return
@@ -144,7 +144,7 @@ def context(credentials: NodeCredentials) -> ssl.SSLContext:
     ``ssl.SSLError`` if the certificates cannot be used."""
     tls = ssl.create_default_context(cadata=_replace_non_ascii(credentials.ca) or None)
     if credentials.previous and credentials.previous.ca:
-        with contextlib.suppress(ssl.SSLError, ValueError):  # it may be why there is a new version
+        with contextlib.suppress(ssl.SSLError, ValueError):  # the old CA may have been invalid
             tls.load_verify_locations(cadata=_replace_non_ascii(credentials.previous.ca))
     if credentials.certificate:
         with _write_memory_file(f"{credentials.certificate}\n{credentials.key}\n") as path:

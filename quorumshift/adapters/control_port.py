@@ -70,7 +70,8 @@ class RecoveryPort:
         self._port = port
 
     def have_data(self, addresses: Sequence[str]) -> Mapping[str, bool | None]:
-        """Return whether each task has a member's data; ``None``: it did not report."""
+        """Return whether each task has a member's data, or ``None`` for a task without a valid
+        response."""
         return dict(zip(addresses, in_parallel(self._has_data, addresses), strict=True))
 
     def _has_data(self, address: str) -> bool | None:

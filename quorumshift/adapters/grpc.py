@@ -85,10 +85,10 @@ def stream(
     security: Security = PLAIN,
     authority: str = "",
 ) -> Iterator[bytes]:
-    """Send one message, and yield those of the response as they arrive, all within ``seconds``.
+    """Send one message, and yield the response's messages as they arrive, all within ``seconds``.
 
-    ``method``: ``/package.Service/Method``. ``authority``: the host name to send; empty: the
-    address. Raises ``NotSent``, ``NoReply`` or :class:`Declined`.
+    ``method`` has the form ``/package.Service/Method``. ``authority`` is the host name to send, by
+    default the address. Raises ``NotSent``, ``NoReply`` or :class:`Declined`.
     """
     host, port = endpoint(address, port)
     headers = {

@@ -27,12 +27,12 @@ _MAX_CONCURRENT_REQUESTS = 50
 
 
 class HttpProbe:
-    """Implements ``ports.Probe``. Each request has a connection of its own, so that a load balancer
+    """Implements ``ports.Probe``. Each request opens a new connection, so that the load balancer
     chooses a task again.
 
-    ``timeout``: seconds for one request. ``host``: the name that users connect
-    to; empty: the one in the URL. It is only used for HTTPS: a task is probed over HTTP at its own
-    address.
+    ``timeout``: seconds for one request.
+    ``host``: the name that users connect to, by default the URL's. It only applies to HTTPS,
+    because a task is probed over HTTP at its own address.
     """
 
     def __init__(self, timeout: float = 5.0, host: str = "") -> None:

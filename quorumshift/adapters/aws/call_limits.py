@@ -15,17 +15,16 @@ _ADDRESSES_PER_ENDPOINT = 3
 
 @dataclass(frozen=True, slots=True)
 class CallLimits:
-    """Limits for one call of AWS.
+    """The time limits for one AWS call.
 
-    ``connect``: seconds for a connection.
-    ``read``: seconds for each part of an answer.
-    ``tries``: how often the call is made, counting the first try.
+    ``connect``: seconds to connect.
+    ``read``: seconds to wait for each part of the response.
+    ``tries``: the maximum number of attempts, including the first.
     ``longest``: seconds for the whole call.
 
-    ``longest`` holds because no try begins that might end later (:meth:`allows`), and the other
-    limits end a try that has begun. They do not cover slow name servers and answers that arrive
-    byte by byte. A thread that stops waiting would cover these too, but the request could then
-    still arrive minutes later.
+    ``longest`` is enforced by not starting a retry that might end too late (:meth:`allows`). The
+    timeouts don't cover slow DNS, or a response that arrives byte by byte. Abandoning the call in a
+    thread would cover those too, but the request could then still reach AWS minutes later.
     """
 
     connect: float

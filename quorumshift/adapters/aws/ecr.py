@@ -63,11 +63,12 @@ class EcrImages:
         self._any_tag = any_tag
 
     def resolve(self, image: str) -> str:
-        """``registry/name@sha256:…`` for a request's reference, bare tag or bare digest. An image
-        of another repository stays as it is written, because its tag may tell a server's version.
+        """Resolve a request's image reference, bare tag or bare digest to
+        ``registry/name@sha256:…``.
 
-        Raises ``InvalidRequest`` if the image does not exist or is archived, if its repository is
-        not allowed, or if that repository cannot be asked for the digest of a tag.
+        An image from another repository is returned unchanged, because its tag may show the
+        server's version. Raises ``InvalidRequest`` if the image is missing, archived or not
+        allowed, or if it needs a digest that can't be looked up.
         """
         reference = (
             as_pulled(image) if self._refers_to_docker_hub(image) else complete(image, self._own)
@@ -82,9 +83,9 @@ class EcrImages:
         return is_own(as_pulled(with_tag(image)), self._own)
 
     def check(self, image: str) -> None:
-        """Raises ``InvalidRequest`` if this image of a task definition may not be deployed, or has
-        no digest by which :meth:`runs` could recognise it."""
-        reference = self._parse(image)
+        """Raise ``InvalidRequest`` if a task definition's image may not be deployed, or has no
+        digest by which :meth:`matches_digest` could recognise it."""
+        reference = self._parse_reference(image)
         self._require_allowed(reference, image)
         if is_own(reference, self._own):
             self._fetch_digest(image, reference)
@@ -96,7 +97,7 @@ class EcrImages:
         or the image is in another repository, only a reference with a digest matches: the runtime
         verifies it, so nothing else can have been pulled.
         """
-        reference = self._parse(image)
+        reference = self._parse_reference(image)
         if not digest or not is_own(reference, self._own):
             return bool(reference.digest)
         expected_digest = reference.digest or self._fetch_digest(image, reference)
@@ -137,7 +138,8 @@ class EcrImages:
             return True
         return False
 
-    def _parse(self, image: str) -> ImageReference:
+    def _parse_reference(self, image: str) -> ImageReference:
+        """Parse a task definition's image. With ``any_tag``, a missing tag gets the default."""
         return as_pulled(with_tag(image) if self._any_tag else image)
 
     def _require_allowed(self, reference: ImageReference, image: str) -> None:

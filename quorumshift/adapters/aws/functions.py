@@ -114,8 +114,8 @@ class ObserveFunction:
         names: Names,
         tell: Callable[[str], None] | None = None,
     ) -> None:
-        """With ``tell``, it waits for a function that Lambda has made inactive, and reports the
-        wait there. Without, it fails at once."""
+        """If Lambda has deactivated the idle function, wait and report that through ``tell``.
+        Without ``tell``, fail immediately."""
         self._tell = tell
         self._names = names
         self._lambdas = lambdas
@@ -166,8 +166,9 @@ class RecoverFunction:
         tell: Callable[[str], None] = lambda _: None,
         snapshot: str = "",
     ) -> None:
-        """``lambdas``: a client that waits for as long as the function may run. ``tell``:
-        notifies the operator of a wait. ``snapshot``: the one to restore; empty: the newest."""
+        """The ``lambdas`` client's timeout must cover the function's run time. ``tell`` notifies
+        the operator of a wait. ``snapshot`` selects the snapshot to restore, by default the newest.
+        """
         self._choice = {"snapshot": snapshot} if snapshot else {}
         self._tell = tell
         self._lambdas = lambdas

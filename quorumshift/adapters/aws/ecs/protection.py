@@ -54,8 +54,11 @@ class EcsTaskProtection:
         self._clock = clock
 
     def lock(self, tasks: Sequence[str], minutes: int) -> None:
-        """Protect these tasks (ARNs), or protect them for longer. Raises ``ChangeRefused``, but not
-        for a task that stops: no lock can keep it, and the next observation shows it as lost."""
+        """Lock these tasks (ARNs) for at least ``minutes``, or extend their locks.
+
+        Raises ``ChangeRefused``, except for a task that's already stopping: no lock can save it,
+        and the next observation shows it as lost.
+        """
         protections = self._read_protections(tasks)
         now = self._clock.now()
         # Include tasks that ECS didn't describe, so that it reports why they can't be protected.

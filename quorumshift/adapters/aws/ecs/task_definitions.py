@@ -102,8 +102,8 @@ class EcsTaskDefinitions:
         return str(revision["taskDefinitionArn"])
 
     def is_active(self, task_definition: str) -> bool:
-        """Whether this revision (ARN) can be deployed. One that was deregistered goes on serving,
-        but ECS deploys it no more (ECS API Reference, DeregisterTaskDefinition)."""
+        """Whether this revision can be deployed. A deregistered revision's tasks keep running, but
+        ECS won't deploy it again (ECS API Reference, DeregisterTaskDefinition)."""
         response = self._ecs.describe_task_definition(taskDefinition=task_definition)
         return bool(response["taskDefinition"].get("status", "ACTIVE") == "ACTIVE")
 
@@ -354,9 +354,12 @@ class EcsTaskDefinitions:
         return self._register(contents, tags)
 
     def _register(self, contents: dict[str, Any], tags: list[dict[str, str]]) -> str:
-        """Register a revision and return its ARN. Fields that the SDK does not know are sent as AWS
-        returned them. Raises ``InvalidRequest`` with their names if AWS does not keep them: perhaps
-        nobody may set them, or they must be set in another way."""
+        """Register a revision and return its ARN.
+
+        Fields unknown to the SDK are sent as AWS returned them. If AWS rejects or drops them,
+        perhaps because they're read-only or set in another way, this raises ``InvalidRequest`` with
+        their names.
+        """
         tags = [tag for tag in tags if tag["key"] not in (STACK_TAG, COPY_TAG)]
         request = {**contents, **({"tags": tags} if tags else {})}
         shape = self._get_operation_model("RegisterTaskDefinition").input_shape

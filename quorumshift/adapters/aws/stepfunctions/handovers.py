@@ -94,11 +94,11 @@ class StepFunctionsHandovers:
         return True
 
     def resume(self, deployment: str, execution: str) -> bool:
-        """Let an execution (its ARN) that somebody stopped continue from there. Returns whether
-        it runs now.
+        """Resume a stopped execution (ARN), and return whether it's now running.
 
-        This works once, and not if another execution works on the deployment or came later. The
-        caller must know that it was stopped: DescribeExecution may be out of date.
+        This works only once, and not if an earlier handover is running or a later one exists. The
+        caller must know that the execution was stopped, because DescribeExecution may be out of
+        date.
         """
         names = names_of_handovers(deployment)
         name = execution.rpartition(":")[2]
@@ -131,8 +131,8 @@ class StepFunctionsHandovers:
                 return
 
     def state(self, deployment: str) -> ReverseHandovers:
-        """Read the state of the handover and of the reverse handovers. An execution that can be
-        resumed does not count as ended."""
+        """Report whether any handover is running, how many reverse handovers have ended, and the
+        last one's outcome. The latest doesn't count as ended while it can be resumed."""
         handovers = self._list_started(deployment)
         ended = [
             handover for handover in handovers if handover.name != names_of_handovers(deployment)[0]
@@ -221,7 +221,7 @@ class StepFunctionsHandovers:
         """Redrive an execution, and return whether it's now running."""
         try:
             self._stepfunctions.redrive_execution(
-                executionArn=self._arn(name), clientToken=f"{name}-resumed"
+                executionArn=self._build_execution_arn(name), clientToken=f"{name}-resumed"
             )
         except ClientError as error:
             if aws_error_code(error) != "ExecutionNotRedrivable":
@@ -230,12 +230,14 @@ class StepFunctionsHandovers:
             return handover is not None and handover.running  # the operator has resumed it already
         return True
 
-    def _arn(self, name: str) -> str:
+    def _build_execution_arn(self, name: str) -> str:
         return self._machine.replace(":stateMachine:", ":execution:") + f":{name}"
 
     def _describe(self, name: str) -> HandoverExecution | None:
         try:
-            response = self._stepfunctions.describe_execution(executionArn=self._arn(name))
+            response = self._stepfunctions.describe_execution(
+                executionArn=self._build_execution_arn(name)
+            )
         except ClientError as error:
             if aws_error_code(error) == "ExecutionDoesNotExist":
                 return None
