@@ -6,7 +6,7 @@ package ``launcher``. ``quorumshift/starter.py`` packs the two into one file for
 import only each other, the standard library, and h11, which is packed too. They need no AWS
 permission.
 
-A stock server does not forward before it is a member, so the launcher runs beside it. An init
-container would wait for an admission that needs a healthy task. Nor can ECS restart the server: it
-restarts no container that exits within a minute.
+The launcher runs alongside the server, because a stock server can't forward requests until it is a
+member. An init container would wait forever, since only a healthy task is admitted. ECS can't
+supervise the server either: it doesn't restart a container that exits within a minute.
 """

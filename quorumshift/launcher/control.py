@@ -1,11 +1,11 @@
-"""The port on which quorumshift's functions bootstrap a cluster and recover one.
+"""The control port, through which quorumshift's Lambda functions bootstrap or recover a cluster.
 
-``docs/reference/recovery.md`` describes the requests. The tasks' security group lets nobody else
-in.
+``docs/reference/recovery.md`` describes the requests. The tasks' security group blocks all other
+callers.
 
-A task never decides to bootstrap. One function names the bootstrap nodes, once, and records that.
-It names each by its address and its ``node`` id, which no other process has. So a task that gets a
-used address, or whose launcher starts again, is never taken for one of them.
+A task never decides to bootstrap. One Lambda function chooses the bootstrap nodes, once, and
+records each node's address and ``node`` ID. That ID is unique to a launcher process, so a task that
+reuses an address, or whose launcher restarts, is never mistaken for a bootstrap node.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from quorumshift.launcher import wire
 from quorumshift.launcher.task import Task
 
 log = logging.getLogger(__name__)
-_BODY_BYTES = 65536
+_MAX_BODY_BYTES = 65536
 
 
 class Conflict(Exception):
@@ -42,7 +42,7 @@ class Controlled(Protocol):
 
     @property
     def has_data(self) -> bool:
-        """Whether the task has a member's data, or is getting them."""
+        """Whether the task has a member's data, or is receiving it."""
 
     @property
     def fresh(self) -> bool:
@@ -64,20 +64,23 @@ class ControlPort:
     def __init__(self, task: Task, member: Controlled) -> None:
         self._task = task
         self._member = member
-        self._accepted: set[str] = set()
-        self._passed_over: set[str] = set()
+        self._accepted_clusters: set[str] = set()
+        self._warned_clusters: set[str] = set()
 
     async def listen(self) -> asyncio.Server:
         """Open the port."""
         return await wire.serve(self._task.address, self._task.control_port, self._serve)
 
     async def _serve(self, reader: wire.Reader, writer: wire.Writer) -> None:
+        """Handle one request, and turn any conflict or invalid body into an error response."""
         client = wire.Incoming(reader, writer)
         client.closing = True
         request = await client.request()
         path = wire.path_of(request)
         try:
-            status, body = await self._answer(path if request.method == b"POST" else "", client)
+            status, body = await self._dispatch_request(
+                path if request.method == b"POST" else "", client
+            )
         except Conflict as error:
             status, body = 409, {"error": str(error)}
         except (ValueError, LookupError, TypeError, RecursionError, wire.Malformed) as error:
@@ -85,33 +88,42 @@ class ControlPort:
         client.respond_json(status, body)
         await writer.drain()
 
-    async def _answer(self, path: str, client: wire.Incoming) -> tuple[int, dict[str, Any]]:
+    async def _dispatch_request(
+        self, path: str, client: wire.Incoming
+    ) -> tuple[int, dict[str, Any]]:
+        """Perform the request for ``path``, and return the response's status and JSON body."""
         member = self._member
         if path == "/restore":
             snapshot = client.pieces()
             try:
                 await member.restore(snapshot)
             finally:
-                async for _ in snapshot:  # the sender reads no answer before it has sent all
+                async for _ in snapshot:  # the sender only reads the response after uploading
                     pass
             return 202, {"restores": True}
-        asked = json.loads(await client.body(_BODY_BYTES) or b"{}")
+        body = json.loads(await client.body(_MAX_BODY_BYTES) or b"{}")
         if path == "/member":
             return 200, {"data": member.has_data, "fresh": member.fresh, "node": self._task.node}
         if path == "/bootstrap":
-            self._bootstrap(_record(asked))
-            return 202, {"bootstraps": asked["cluster"]}
+            self._bootstrap(_parse_bootstrap(body))
+            return 202, {"bootstraps": body["cluster"]}
         if path == "/restart-alone":
-            await member.restart_alone(str(asked["raftId"]))
-            return 202, {"restarts": asked["raftId"]}
+            await member.restart_alone(str(body["raftId"]))
+            return 202, {"restarts": body["raftId"]}
         return 404, {"error": "POST to /member, /bootstrap, /restart-alone or /restore"}
 
     def _bootstrap(self, record: Bootstrap) -> None:
-        if record.cluster in self._accepted:
+        """Start the member if the record lists this task. Repeating an accepted request does
+        nothing.
+
+        Raises :class:`Conflict` if the task isn't listed (logged once per cluster), or already has
+        data.
+        """
+        if record.cluster in self._accepted_clusters:
             return
         if record.nodes.get(self._task.address) != self._task.node:
-            if record.cluster not in self._passed_over:
-                self._passed_over.add(record.cluster)
+            if record.cluster not in self._warned_clusters:
+                self._warned_clusters.add(record.cluster)
                 log.warning(
                     "the cluster was bootstrapped without this task, so this task will not start "
                     "a new cluster. If no members are left, run `quorumshift recover`"
@@ -119,15 +131,15 @@ class ControlPort:
             raise Conflict("this task is not one of the bootstrap nodes")
         if self._member.has_data:
             raise Conflict("this task already has cluster data")
-        self._accepted.add(record.cluster)
+        self._accepted_clusters.add(record.cluster)
         self._member.bootstrap(record)
 
 
-def _record(asked: Any) -> Bootstrap:
-    """Parse a bootstrap record, whose words become server options. Raises ``ValueError``,
-    ``LookupError`` or ``TypeError``."""
-    record = Bootstrap(asked["cluster"], {one["address"]: one["node"] for one in asked["nodes"]})
-    for word in (record.cluster, *record.nodes, *record.nodes.values()):
-        if not re.fullmatch(r"[A-Za-z0-9.-]+", word):
-            raise ValueError(f"{word!r} is not a valid token, address or ID")
+def _parse_bootstrap(body: Any) -> Bootstrap:
+    """Parse a bootstrap record. Its values become server options, so only safe characters are
+    allowed. Raises ``ValueError``, ``LookupError`` or ``TypeError``."""
+    record = Bootstrap(body["cluster"], {node["address"]: node["node"] for node in body["nodes"]})
+    for value in (record.cluster, *record.nodes, *record.nodes.values()):
+        if not re.fullmatch(r"[A-Za-z0-9.-]+", value):
+            raise ValueError(f"{value!r} is not a valid token, address or ID")
     return record

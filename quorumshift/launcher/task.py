@@ -1,4 +1,4 @@
-"""What a task knows and owns: its variables, peers, server process and certificate."""
+"""Reads the task's settings, finds its peers, runs child processes and issues its certificate."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-_METADATA = "ECS_CONTAINER_METADATA_URI_V4"
+_METADATA_URL_VARIABLE = "ECS_CONTAINER_METADATA_URI_V4"
 _METADATA_SECONDS = 10.0
 
 
 class LaunchError(Exception):
-    """The task cannot go on. The message names the cause and the fix."""
+    """The task cannot continue. The message gives the cause and the fix."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,29 +46,31 @@ class Task:
     """An id that distinguishes this task from an earlier one with the same address."""
 
     async def peers(self) -> frozenset[str]:
-        """Return the task's address, and those from Cloud Map: up to eight, not always the same."""
+        """Resolve the service's Cloud Map name, and return those addresses along with this task's
+        own. Cloud Map returns up to eight addresses, and not always the same ones."""
         try:
-            found = await asyncio.get_running_loop().getaddrinfo(
+            records = await asyncio.get_running_loop().getaddrinfo(
                 self.peers_name, None, family=socket.AF_INET, type=socket.SOCK_STREAM
             )
         except OSError:  # no task is registered yet
-            found = []
-        return frozenset({self.address, *(str(entry[4][0]) for entry in found)})
+            records = []
+        return frozenset({self.address, *(str(entry[4][0]) for entry in records)})
 
 
 def read_task(environment: Mapping[str, str] = os.environ) -> Task:
-    """Read the variables, and ask the task metadata endpoint. Raises :class:`LaunchError`."""
+    """Build the task's settings from environment variables and the ECS task metadata endpoint.
+    Raises :class:`LaunchError`."""
 
-    def text(name: str, key: str) -> str:
+    def read_variable(name: str, config_key: str) -> str:
         if not environment.get(name):
             raise LaunchError(
-                f"environment variable {name} is not set. The stack sets it when {key} is "
+                f"environment variable {name} is not set. The stack sets it when {config_key} is "
                 "configured"
             )
         return environment[name]
 
-    def number(name: str) -> int:
-        value = text(name, "[raft] bootstrap_port")
+    def read_number(name: str) -> int:
+        value = read_variable(name, "[raft] bootstrap_port")
         if not value.isdecimal() or int(value) > 65535:
             raise LaunchError(
                 f"environment variable {name} must be a number from 0 to 65535, not {value!r}"
@@ -76,20 +78,20 @@ def read_task(environment: Mapping[str, str] = os.environ) -> Task:
         return int(value)
 
     return Task(
-        peers_name=text("QUORUMSHIFT_PEERS", "[discovery] cloud_map"),
-        service_port=number("QUORUMSHIFT_SERVICE_PORT"),
-        raft_port=number("QUORUMSHIFT_RAFT_PORT"),
-        peer_port=number("QUORUMSHIFT_PEER_PORT"),
-        control_port=number("QUORUMSHIFT_BOOTSTRAP_PORT"),
-        stop_seconds=number("QUORUMSHIFT_STOP_SECONDS"),
-        address=_own_address(environment),
+        peers_name=read_variable("QUORUMSHIFT_PEERS", "[discovery] cloud_map"),
+        service_port=read_number("QUORUMSHIFT_SERVICE_PORT"),
+        raft_port=read_number("QUORUMSHIFT_RAFT_PORT"),
+        peer_port=read_number("QUORUMSHIFT_PEER_PORT"),
+        control_port=read_number("QUORUMSHIFT_BOOTSTRAP_PORT"),
+        stop_seconds=read_number("QUORUMSHIFT_STOP_SECONDS"),
+        address=_fetch_own_address(environment),
     )
 
 
-def _own_address(environment: Mapping[str, str]) -> str:
-    if not (url := environment.get(_METADATA)):
+def _fetch_own_address(environment: Mapping[str, str]) -> str:
+    if not (url := environment.get(_METADATA_URL_VARIABLE)):
         raise LaunchError(
-            f"environment variable {_METADATA} is not set, so this is not an ECS task. To try the "
+            f"environment variable {_METADATA_URL_VARIABLE} is not set, so this is not an ECS task. To try the "
             "launcher locally, run `quorumshift rehearse`"
         )
     parts = urlsplit(url)
@@ -107,8 +109,10 @@ def _own_address(environment: Mapping[str, str]) -> str:
 
 
 def check_ports(address: str, ports: Mapping[str, int]) -> None:
-    """Raise :class:`LaunchError` if one of ``ports`` (key → number) cannot be opened. A server that
-    starts only after its admission would find that out after the traffic has moved."""
+    """Raise :class:`LaunchError` if any of ``ports`` (configuration key → port) cannot be opened.
+
+    The server starts only once it's admitted, so it would find the problem after traffic had moved.
+    """
     for key, port in ports.items():
         try:
             socket.create_server((address, port)).close()
@@ -126,15 +130,16 @@ _PR_SET_PDEATHSIG = 1
 
 
 async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Process:
-    """Start a program. It gets the launcher's variables, except ours: they hold secrets.
+    """Start a program that the kernel kills if the launcher dies.
 
-    Raises :class:`LaunchError` if it is missing or not executable.
+    The program inherits the environment, except for ``QUORUMSHIFT_*`` variables, which hold
+    secrets. Raises :class:`LaunchError` if the program is missing or not executable.
     """
-    prctl, launcher = ctypes.CDLL(None).prctl, os.getpid()
+    prctl, launcher_pid = ctypes.CDLL(None).prctl, os.getpid()
 
     def end_with_launcher() -> None:  # between fork and exec
         prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL))
-        if os.getppid() != launcher:
+        if os.getppid() != launcher_pid:  # the launcher died before prctl took effect
             os._exit(1)
 
     try:
@@ -147,23 +152,23 @@ async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Pr
             **streams,
         )
     except OSError as error:
-        where = shutil.which(command[0], os.F_OK) or command[0]
+        program_path = shutil.which(command[0], os.F_OK) or command[0]
         raise LaunchError(
-            f"cannot run {where}: {error.strerror}. The program must be on the image's PATH, "
+            f"cannot run {program_path}: {error.strerror}. The program must be on the image's PATH, "
             "executable, and built for the task's architecture"
         ) from None
 
 
 async def output(*command: str) -> str:
-    """Run a tool to its end, and return what it printed.
+    """Run a command, and return its combined stdout and stderr.
 
-    Raises :class:`LaunchError`, with its last line if it fails.
+    Raises :class:`LaunchError` with the last line of output if the command fails.
     """
     tool = await spawn(command, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
     printed = (await tool.communicate())[0].decode(errors="replace").strip()
     if tool.returncode:
-        last = printed.rpartition("\n")[2] or "no output"
-        raise LaunchError(f"`{' '.join(command[:2])}` {ending(tool.returncode)}: {last}")
+        last_line = printed.rpartition("\n")[2] or "no output"
+        raise LaunchError(f"`{' '.join(command[:2])}` {ending(tool.returncode)}: {last_line}")
     return printed
 
 
@@ -179,18 +184,18 @@ async def stop(process: asyncio.subprocess.Process, seconds: float) -> None:
 
 
 def ending(code: int) -> str:
-    """How a process ended, for a message."""
+    """Describe a process's return code, as a phrase that follows the program's name."""
     return f"was killed by signal {-code}" if code < 0 else f"exited with code {code}"
 
 
 # A certificate for this task, issued at its start.
 #
 # Peers check a certificate against the address that they dial, and a task's address is not known
-# before it starts. So each task gets the authority as two secrets, and issues its own with openssl.
+# before it starts. So each task gets the CA as two secrets, and issues its own with openssl.
 
 
 CA, CA_KEY = "QUORUMSHIFT_TLS_CA", "QUORUMSHIFT_TLS_CA_KEY"
-_DAYS = 3650
+_CERTIFICATE_DAYS = 3650
 """The certificate's lifetime. A task cannot renew it, and its key is lost when it stops."""
 
 
@@ -203,8 +208,8 @@ class Certificate:
     key: Path
 
     def client(self, protocol: str = "http/1.1", *, anonymous: bool = False) -> ssl.SSLContext:
-        """Build the TLS context for connections to other tasks. ``anonymous``: omit this task's
-        certificate, so that a forwarded request gains no rights from it."""
+        """Build the TLS context for connections to other tasks. With ``anonymous``, omit this
+        task's certificate, so that a forwarded request doesn't gain the task's permissions."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.load_verify_locations(self.authority)
         context.set_alpn_protocols([protocol])
@@ -214,7 +219,8 @@ class Certificate:
 
 
 async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Certificate | None:
-    """Issue the task's certificate; ``None`` without an authority. Raises :class:`LaunchError`."""
+    """Issue the task's certificate, or return ``None`` if no CA is configured. Raises
+    :class:`LaunchError`."""
     missing = [name for name in (CA, CA_KEY) if not environment.get(name)]
     if len(missing) == 2:
         return None
@@ -222,16 +228,25 @@ async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Cert
         raise LaunchError(f"TLS requires both {CA} and {CA_KEY}, but {missing[0]} is not set")
     folder = task.directory / "tls"
     folder.mkdir(mode=0o700, exist_ok=True)
-    made = Certificate(folder / "ca.pem", folder / "task.pem", folder / "task.key")
-    signer = folder / "ca.key"
-    made.authority.write_text(environment[CA])
-    signer.write_text(environment[CA_KEY])
+    files = Certificate(folder / "ca.pem", folder / "task.pem", folder / "task.key")
+    ca_key_file = folder / "ca.key"
+    files.authority.write_text(environment[CA])
+    ca_key_file.write_text(environment[CA_KEY])
     try:
         await output(
-            *("openssl", "req", "-x509", "-noenc", "-days", str(_DAYS), "-config", os.devnull),
+            *(
+                "openssl",
+                "req",
+                "-x509",
+                "-noenc",
+                "-days",
+                str(_CERTIFICATE_DAYS),
+                "-config",
+                os.devnull,
+            ),
             *("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
-            *("-CA", str(made.authority), "-CAkey", str(signer)),
-            *("-keyout", str(made.key), "-out", str(made.certificate)),
+            *("-CA", str(files.authority), "-CAkey", str(ca_key_file)),
+            *("-keyout", str(files.key), "-out", str(files.certificate)),
             # No common name: etcd would take it for a user, and its JSON gateway refuses that.
             *("-subj", "/O=quorumshift"),
             *("-addext", f"subjectAltName=IP:{task.address},DNS:{task.peers_name}"),
@@ -244,5 +259,5 @@ async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Cert
             "certificate and its unencrypted key, in PEM format"
         ) from None
     finally:
-        signer.unlink()
-    return made
+        ca_key_file.unlink()
+    return files

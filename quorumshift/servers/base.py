@@ -1,7 +1,7 @@
-"""What quorumshift needs to know of one kind of server.
+"""The interface that each *server kind* (one value of ``raft.dialect``) implements.
 
-Every function imports this module and each server kind's ``__init__``, so both stay light: a method
-imports what it needs when it is called.
+Every Lambda function imports this module and each kind's ``__init__``. To keep those imports fast,
+a method imports its dependencies only when it's called.
 """
 
 from __future__ import annotations
@@ -37,15 +37,16 @@ class NodeApi(NamedTuple):
     """What ``raft check`` reports about the API through which it queries the nodes."""
 
     manual: str = OWN_RAFT_PAGE
-    """The page that says what the nodes must answer."""
+    """The manual page that describes the API that the nodes must provide."""
     fields: str = "docs/raft-over-http.yaml"
     """The page that lists the fields of a node's status."""
     gaps: tuple[str, ...] = ()
-    """Why a handover through this API is unsafe; empty: it is safe."""
+    """The reasons why a handover through this API is unsafe, if any."""
     remedy: str = ""
     """What to do about the gaps."""
     blue_green: bool = True
-    """Whether to plan a blue/green handover too; not for a server that is only deployed rolling."""
+    """Whether to plan a blue/green handover too. False if only rolling deployments are
+    supported."""
     aimed_transfer: bool = True
     """Whether leadership goes to the chosen voter, and not to any other."""
 
@@ -64,29 +65,32 @@ class ServerKind:
         return ConfigExtension()
 
     counts_votes = True
-    """Whether a quorum is seen. Otherwise any size will do, and a service may run several nodes
-    whose members we do not change."""
+    """Whether quorumshift can observe the quorum. If not, the cluster may have any size, and one
+    service may run several nodes even though quorumshift doesn't change the membership."""
 
     def server(self, configuration: Configuration) -> str:
-        """Return the name of the server that runs."""
+        """Return the server's name, which for a declared server is the name of its preset, if
+        any."""
         return self.name
 
     # Running
 
     full_capabilities: Capabilities
-    """What the server's Raft can do, before ``raft.without`` takes anything away. One that can only
-    be read has no ``removal``, so no change is ever planned. Of several Raft groups it describes
-    the one that holds the member list; the client reports trouble in the others as
-    ``Report.alarms``."""
+    """What the server's Raft can do, before ``raft.without`` is applied.
+
+    A read-only kind has no ``removal``, so no membership change is ever planned. If the server has
+    several Raft groups, this describes the group that holds the member list, and the client reports
+    problems in the others as ``MemberStatus.alarms``.
+    """
     required_variables: Mapping[str, str] = MappingProxyType({})
-    """The container variables, with their values, without which a new node takes a vote by
-    itself."""
+    """The environment variables and values that stop a new node from making itself a voter."""
 
     needs_volumes = False
     """Whether the client reads ``Task.volumes``."""
 
     def checks_replacements(self, settings: Settings) -> bool:
-        """Whether the guard sets ``Task.unproven`` and ``Task.storage_change``."""
+        """Whether the client needs the guard to fill in ``Task.unproven`` and
+        ``Task.storage_change``, to decide whether a task is safe to replace."""
         return False
 
     def find_data_directories(self, container: Mapping[str, Any]) -> tuple[str, ...]:
@@ -94,11 +98,15 @@ class ServerKind:
         return ()
 
     def capabilities(self, without: Collection[str] = ()) -> Capabilities:
-        """Return what the service's Raft can do. ``without``: ``raft.without``."""
-        found = self.full_capabilities
+        """Return the kind's capabilities, minus those listed in ``without`` (``raft.without``)."""
+        capabilities = self.full_capabilities
         if LEARNERS in without:
-            found = replace(found, learners_at_a_time=0)
-        return replace(found, leadership_transfer=False) if TRANSFER in without else found
+            capabilities = replace(capabilities, learners_at_a_time=0)
+        return (
+            replace(capabilities, leadership_transfer=False)
+            if TRANSFER in without
+            else capabilities
+        )
 
     def environment(self, waits_with: str) -> Mapping[str, str]:
         """Return the variables that every revision's container must have: ``required_variables``,
@@ -112,12 +120,12 @@ class ServerKind:
         raise NotImplementedError
 
     def requests(self, settings: Settings) -> frozenset[StepKind]:
-        """Return which of ``DRAIN`` and ``DONE`` surround each restart. With ``TRANSFER``, the
-        leader is drained of its leadership."""
+        """Return the optional steps that the guard performs around each restart: ``DRAIN`` before
+        it, ``DONE`` after it, and ``TRANSFER`` if draining the leader makes it step down."""
         return frozenset()
 
     def one_way(self, settings: Settings) -> IrreversibleUpgrades | None:
-        """Return the upgrades that cannot be rolled back, by the server's makers."""
+        """Return the upgrades that the server's vendor says cannot be rolled back, if any."""
         return None
 
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
@@ -129,8 +137,8 @@ class ServerKind:
 
     launcher: str = ""
     """The module whose ``launch(options, health_socket)`` runs the unmodified server as a task's
-    main process; empty: there is none. It is in the kind's package ``launcher``. The kind's folder
-    ``starter`` holds the other files that ``init --server`` writes."""
+    main process, or an empty string. The module is in the kind's ``launcher`` package. The kind's
+    ``starter`` folder holds the other files that ``init --server`` writes."""
 
     gossips = False
     """Whether the tasks also use :meth:`more_peer_ports` with UDP."""
@@ -141,15 +149,17 @@ class ServerKind:
     """The libraries that are left out of every other kind's Lambda layer."""
 
     def is_called(self, configuration: Configuration) -> bool:
-        """Whether the client calls the nodes."""
+        """Whether the client connects to the nodes, rather than relying only on ECS health
+        checks."""
         return True
 
     def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]:
-        """Return the TCP ports beside ``raft.peer_port`` on which the tasks call each other."""
+        """Return the TCP ports, other than ``raft.peer_port``, on which the tasks call each
+        other."""
         return ()
 
     def snapshot_port(self, configuration: Configuration) -> int:
-        """Return the port from which the functions read a snapshot."""
+        """Return the port from which the Lambda functions download a snapshot."""
         return configuration.raft.port
 
     def needs_libraries(self, configuration: Configuration) -> bool:
@@ -160,15 +170,15 @@ class ServerKind:
     # Doctor, probe and adoption
 
     manual = OWN_RAFT_PAGE
-    """The page that says what the nodes must answer."""
+    """The manual page that describes the API that the nodes must provide."""
     rejoins_on_empty_disk: bool | None = None
-    """Whether a node may come back under its old id without its data, as with static membership
-    and no volume. ``None``: not known."""
+    """Whether a node can rejoin under its old ID without its data, as happens with static
+    membership and no volume. ``None`` if this isn't known."""
     images: tuple[str, ...] = ()
-    """The last parts of its usual images' names, and its programs. ``init --from-service`` knows it
-    by them, by its ports, and by :attr:`variables`."""
+    """The server's usual image names (last path segment) and program names. ``init --from-service``
+    recognizes the server by these, its ports and :attr:`variables`."""
     variables: tuple[str, ...] = ()
-    """How the variables begin that a server has, and none of its clients."""
+    """Prefixes of the environment variables that the server uses, but its clients don't."""
     static_settings: tuple[str, ...] = ()
     """The variables and options that fix a node's id, or list the members."""
     has_raft_check = False
@@ -196,12 +206,17 @@ class ServerKind:
         return True
 
     def may_lose_disk(self, settings: Settings) -> bool | None:
-        """Return :attr:`rejoins_on_empty_disk`, unless the configuration knows better."""
+        """Whether a node can safely restart without its data, or ``None`` if this isn't known.
+        Override this if the answer depends on the configuration."""
         return self.rejoins_on_empty_disk
 
     def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Any]:
-        """Return the groups of checks of ``raft check``; none: :meth:`raft_check` has the client
-        for the usual ones. ``doctor`` imports this module, so their class is not named."""
+        """Run this kind's own version of ``raft check``, and return the groups of results.
+
+        An empty list selects the standard checks, which use the client from :meth:`raft_check`. The
+        groups are typed as ``Any`` because ``doctor``, which defines their class, imports this
+        module.
+        """
         return []
 
     def raft_check(
@@ -214,19 +229,22 @@ class ServerKind:
     def judge_container(
         self, container: Mapping[str, Any], serving: Mapping[str, Any]
     ) -> Iterable[Finding]:
-        """Judge the node's container definition, as ECS describes it, for a rolling deployment.
-        ``serving``: that of the revision which it replaces; the same if there is none, or if
-        an unfinished deployment is rolled back."""
+        """Check whether a node's ECS container definition is safe for a rolling deployment.
+
+        ``serving`` is the container in the revision being replaced. It equals ``container`` if
+        there's no such revision, or if an unfinished deployment is being rolled back.
+        """
         return ()
 
     def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
-        """The same for a whole task definition."""
+        """Check whether a whole task definition is safe for a rolling deployment."""
         return ()
 
     def judge_node(
         self, settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
     ) -> Iterable[Finding]:
-        """The same for a static node's container, given its persistent mount points."""
+        """Check whether a static node's container is safe for a rolling deployment. ``volumes`` are
+        its persistent mount points."""
         return ()
 
     def checks(self) -> ModuleType | None:

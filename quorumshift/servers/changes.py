@@ -33,14 +33,11 @@ _FAILED = 500
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One change of the cluster.
+    """An HTTP request that changes the cluster's members or leader.
 
-    ``what``: the change, as a verb.
-    ``path``: of the request.
-    ``body``: of the request, as JSON.
-    ``done``: whether a view shows the change.
-    ``already``: error texts that mean that it was made before.
-    ``method``: of the request.
+    ``what``: a verb phrase for error messages, such as "promote member 3".
+    ``done``: tests whether a view of the cluster shows that the change was made.
+    ``already``: error texts that mean that the change had already been made.
     """
 
     what: str
@@ -56,14 +53,15 @@ class Changes(ABC):
 
     @abstractmethod
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """See ``ports.RaftControl``."""
+        """Query the nodes, and return their view of the cluster (see ``ports.RaftControl``)."""
 
     @abstractmethod
     def _ask(self, address: str) -> NodeStatus | UnreachableReason:
-        """Return the node's own status, or why there is none."""
+        """Fetch the node's status, or return why the node is unreachable."""
 
     def why_unreachable(self, address: str) -> str:
-        """See ``ports.CheckedRaft``."""
+        """Query the node, and return why it's unreachable, or an empty string if it has a
+        status."""
         status = self._ask(address)
         return status.why if isinstance(status, UnreachableReason) else ""
 
@@ -73,66 +71,76 @@ class Changes(ABC):
 
     @abstractmethod
     def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
-        """Whether the change is made. ``False``: this node cannot decide; try another. Raises
-        ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*."""
+        """Return ``True`` if the response confirms the change, or ``False`` to try another node.
+
+        Raises ``ChangeRefused`` for a permanent rejection, and ``Transient`` for a temporary one.
+        """
 
     def _whom(self, via: Sequence[str]) -> Iterable[str]:
-        """The addresses to ask, one after another."""
+        """Return the addresses to send a change to, in order. By default, that's ``via`` without
+        duplicates."""
         return dict.fromkeys(via)
 
     def _make(
         self, change: Change, via: Sequence[str], observe_at: Sequence[str] | None = None
     ) -> None:
-        """Ask one node after another until one gives a definite answer."""
-        seen: list[str] = []
-        unclear = False
+        """Send the change to each node in ``via`` until one confirms or rejects it.
+
+        If a request may have taken effect without confirmation, observe the cluster through
+        ``observe_at`` (by default, ``via``), and raise only if the change isn't visible.
+        """
+        failures: list[str] = []
+        may_have_applied = False
         try:
             for address in self._whom(via):
                 try:
                     response = self._send(change, address)
                 except NotSent as error:
-                    seen.append(f"{address}: {error}")
+                    failures.append(f"{address}: {error}")
                     continue
                 except NoReply as error:
-                    seen.append(f"{address}: {error}")
-                    unclear = True
+                    failures.append(f"{address}: {error}")
+                    may_have_applied = True
                     continue
                 if self._is_done(change, address, response):
                     return
-                seen.append(f"{address} returned {response}")
-                unclear = unclear or response.ok or response.status >= _FAILED
-            tried = "; ".join(seen) or "no node addresses are known"
-            raise Transient(f"Cannot {change.what}: {tried}. {LOOK_AGAIN}")
+                failures.append(f"{address} returned {response}")
+                may_have_applied = may_have_applied or response.ok or response.status >= _FAILED
+            details = "; ".join(failures) or "no node addresses are known"
+            raise Transient(f"Cannot {change.what}: {details}. {LOOK_AGAIN}")
         except QuorumshiftError:
-            if not (unclear and change.done(self.observe(observe_at or via))):
+            if not (may_have_applied and change.done(self.observe(observe_at or via))):
                 raise
 
     def _move_leadership(
         self, raft_id: str, via: Sequence[str], path: str, body: Mapping[str, object]
     ) -> None:
-        """Have the leader transfer leadership to this voter, and check that it leads. A node that
-        does not answer gets no leadership: it would stop all writes."""
+        """Ask the leader to transfer leadership to the voter ``raft_id``, and check the result.
+
+        Raises ``Transient`` if that voter is unreachable, because the transfer would block all
+        writes.
+        """
         view = self.observe(via)
         leader = leader_of(view)
         if leader == raft_id:
             return
-        what = f"transfer leadership to member {raft_id}"
-        _, leads_at = find(leader, view)
-        if not leads_at:
-            raise Transient(f"Cannot {what}: {no_leader(view)} {LOOK_AGAIN}")
-        _, target = find(raft_id, view)
-        votes = target and raft_id in voters_of(view.members)
-        if votes and isinstance(silence := self._ask(target), UnreachableReason):
-            raise Transient(stalls(what, silence.why))
-        change = Change(what, path, body, lambda view: leader_of(view) == raft_id)
-        self._make(change, [leads_at], observe_at=via)
+        action = f"transfer leadership to member {raft_id}"
+        _, leader_address = find(leader, view)
+        if not leader_address:
+            raise Transient(f"Cannot {action}: {no_leader(view)} {LOOK_AGAIN}")
+        _, target_address = find(raft_id, view)
+        is_voter = target_address and raft_id in voters_of(view.members)
+        if is_voter and isinstance(status := self._ask(target_address), UnreachableReason):
+            raise Transient(stalls(action, status.why))
+        change = Change(action, path, body, lambda view: leader_of(view) == raft_id)
+        self._make(change, [leader_address], observe_at=via)
 
 
-def stalls(what: str, why: str) -> str:
-    """Return why leadership is not moved to an unreachable node. ``what``: the change, as a verb;
-    ``why``: what came instead of a response."""
+def stalls(action: str, reason: str) -> str:
+    """Build the error message for a leadership transfer to an unreachable node. ``action`` is a
+    verb phrase for the transfer, and ``reason`` says why the node is unreachable."""
     return (
-        f"Cannot {what}: {why}. An unreachable leader would block all writes, so wait for the "
+        f"Cannot {action}: {reason}. An unreachable leader would block all writes, so wait for the "
         "node or choose another one"
     )
 
@@ -144,22 +152,25 @@ def no_leader(view: RaftView) -> str:
     return " ".join(view.unknown) or reason
 
 
-def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
-    """Refuse to remove a member that was elected after the removal was planned. Raises
-    ``ChangeRefused`` if it leads, and ``Transient`` if only others report so: it may be gone."""
+def refuse_if_leader(action: str, raft_id: str, view: RaftView) -> None:
+    """Refuse to remove a member that became the leader after its removal was planned.
+
+    Raises ``ChangeRefused`` if the member itself claims to lead. Raises ``Transient`` if only other
+    nodes say so, since the member may have stopped.
+    """
     if leader_of(view) != raft_id:
         return
     report, _ = find(raft_id, view)
     if report and report.leader == raft_id:
         raise ChangeRefused(
-            f"Cannot {what}: that member is now the leader. Check the cluster's status first"
+            f"Cannot {action}: that member is now the leader. Check the cluster's status first"
         )
     raise Transient(
-        f"Cannot {what}: the other members still report it as their leader. {LOOK_AGAIN}"
+        f"Cannot {action}: the other members still report it as their leader. {LOOK_AGAIN}"
     )
 
 
-def shows(done: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
-    """Return a test of whether a view proves a membership change. Only a confirmed list does: any
-    other may be older than the change."""
-    return lambda view: view.membership is MemberListSource.CONFIRMED and done(view.members)
+def shows(is_applied: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
+    """Build a test that passes if a view's member list is confirmed and satisfies ``is_applied``.
+    An unconfirmed list proves nothing, because it may predate the change."""
+    return lambda view: view.membership is MemberListSource.CONFIRMED and is_applied(view.members)

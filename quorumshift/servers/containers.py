@@ -14,7 +14,8 @@ def read_variables(container: Mapping[str, Any]) -> dict[str, str]:
 
 
 def read_option(container: Mapping[str, Any], pattern: str) -> str:
-    """Return the value of the last command-line option that matches, or an empty string."""
+    """Return the value of the last command-line option whose name matches ``pattern``, with the
+    container's variables expanded. Return an empty string if no option matches."""
     command = " ".join((*(container.get("entryPoint") or ()), *(container.get("command") or ())))
     values = re.findall(rf"""(?<!\S)(?:{pattern})[= ]+["']?([^\s"';]+)""", command)
     return Template(values[-1]).safe_substitute(read_variables(container)) if values else ""

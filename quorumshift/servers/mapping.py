@@ -1,4 +1,4 @@
-"""Reads the requests and JSON pointers that a team writes into its configuration."""
+"""Interprets the request templates and JSON pointers in ``[raft.http]`` and ``[raft.declared]``."""
 
 from __future__ import annotations
 
@@ -15,27 +15,31 @@ CHANGE = rf"(POST|PUT|DELETE) {PATH}( \{{.*)?"
 PLACEHOLDER = re.compile(r"\{(id|address)\}")
 
 
-def pick(key: str, text: str, answer: Any) -> Any:
-    """Return what the pointer in ``text`` (RFC 6901) points at. Raises ``ValueError`` that names
-    ``key``."""
+def pick(key: str, text: str, document: Any) -> Any:
+    """Return the value in ``document`` that the JSON pointer (RFC 6901) in ``text`` selects.
+
+    If the field is missing, raises a ``ValueError`` that mentions the configuration ``key``.
+    """
     for part in text.partition("#/")[2].split("/"):
-        step = part.replace("~1", "/").replace("~0", "~")
-        if isinstance(answer, list):
-            answer = {str(at): one for at, one in enumerate(answer)}
-        if not isinstance(answer, dict) or step not in answer:
-            raise ValueError(f"the response has no {step!r} field ({key} is {text!r})")
-        answer = answer[step]
-    return answer
+        field_name = part.replace("~1", "/").replace("~0", "~")
+        if isinstance(document, list):
+            document = {str(index): item for index, item in enumerate(document)}
+        if not isinstance(document, dict) or field_name not in document:
+            raise ValueError(f"the response has no {field_name!r} field ({key} is {text!r})")
+        document = document[field_name]
+    return document
 
 
 def filled(path: str, values: Mapping[str, str]) -> str:
-    """Return a path with these values for its placeholders."""
-    return PLACEHOLDER.sub(lambda found: quote(values[found[1]], safe=""), path)
+    """Replace the placeholders in a path with their URL-encoded values."""
+    return PLACEHOLDER.sub(lambda match: quote(values[match[1]], safe=""), path)
 
 
 def request_of(text: str, values: Mapping[str, str]) -> tuple[str, str, dict[str, Any]]:
-    """Return method, path and body of a :data:`CHANGE`. Raises ``ValueError``."""
+    """Fill in a template such as ``POST /promote {"id": "{id}"}``, and return its method, path and
+    body. Raises ``ValueError`` if the body isn't valid JSON."""
     method, _, rest = text.partition(" ")
     path, _, body = rest.partition(" ")
-    body = PLACEHOLDER.sub(lambda found: json.dumps(values[found[1]])[1:-1], body)
+    # Escape each value for JSON, but drop the quotes: the template supplies any that it needs.
+    body = PLACEHOLDER.sub(lambda match: json.dumps(values[match[1]])[1:-1], body)
     return method, filled(path, values), json.loads(body or "{}")

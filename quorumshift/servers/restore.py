@@ -1,6 +1,6 @@
-"""What a server kind's module ``restore`` gets and returns. Only ``recover`` loads these modules.
+"""The input to each server kind's ``restore`` module, which only ``recover`` loads.
 
-Each has ``steps(target)``, which lists how an operator restores the file ``FILE``.
+Such a module defines ``steps(target)``, which lists how an operator restores ``SNAPSHOT_FILE``.
 """
 
 from __future__ import annotations
@@ -17,10 +17,11 @@ class Target(NamedTuple):
     """The cluster to restore."""
 
     containers: Mapping[str, Mapping[str, Any]]
-    """The service of each static node → its server's container definition. Empty: the members are
-    managed."""
+    """Each static node's service → its server's container definition. Empty with managed
+    membership."""
     stop: ManualStep
+    """The step that stops all static nodes."""
     start: ManualStep
-    """These two stop and start all static nodes."""
+    """The step that starts all static nodes."""
     stamp: str
     """Makes the names of new folders unique."""

@@ -1,4 +1,4 @@
-"""What the server kinds share when they read a snapshot over HTTP."""
+"""Shared code for downloading a snapshot over HTTP."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ PIECE = 1 << 16
 
 @contextlib.contextmanager
 def failures(address: str, seconds: float) -> Iterator[None]:
-    """Turn a failed download into the errors of ``ports.SnapshotSource``."""
+    """Raise ``SnapshotFailed`` if a download times out, and ``Transient`` if it otherwise fails."""
     try:
         yield
     except TimedOut:

@@ -18,16 +18,17 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.errors import MissingResource, Transient
 
 _OBSERVATION_SECONDS = 30.0
-"""More than one observation takes."""
+"""How long the credentials must stay valid. This is longer than an observation takes."""
 
 
 def voters_of(members: Iterable[RaftMember]) -> frozenset[str]:
-    """The Raft ids of the voters."""
+    """Return the voters' Raft IDs."""
     return frozenset(member.raft_id for member in members if member.role is RaftRole.VOTER)
 
 
 def leader_of(view: RaftView) -> str | None:
-    """The leader's Raft id, if the members in the highest term agree on it."""
+    """Return the leader's Raft ID if the members in the highest term agree on it, or else
+    ``None``."""
     ids = {member.raft_id for member in view.members}
     reports = [report for report in view.reports.values() if report.raft_id in ids]
     term = max((report.term for report in reports), default=0)
@@ -36,10 +37,10 @@ def leader_of(view: RaftView) -> str | None:
 
 
 def find(raft_id: str | None, view: RaftView) -> tuple[MemberStatus | None, str]:
-    """This member's report and address.
+    """Return a member's status and the address at which it responded.
 
-    The address is where the node answers. An unreachable member has no report, and the address in
-    the member list. A non-member has neither.
+    For an unreachable member, return ``None`` and its address in the member list. For an unknown
+    ID, return ``None`` and an empty string.
     """
     for address, report in view.reports.items():
         if report.raft_id == raft_id:
@@ -47,11 +48,11 @@ def find(raft_id: str | None, view: RaftView) -> tuple[MemberStatus | None, str]
     return None, next((m.address for m in view.members if m.raft_id == raft_id), "")
 
 
-def own_list(address: str, because: str) -> str:
+def own_list(address: str, reason: str) -> str:
     """Return the warning about a member list that only one node reported."""
     return (
         f"The member list from {address} may be out of date, because a quorum did not confirm it "
-        f"({because})."
+        f"({reason})."
     )
 
 
@@ -76,10 +77,10 @@ class UnreachableReason:
     """Why a node counts as unreachable.
 
     ``why``: the reason, for the operator.
-    ``tls_at``: its address, if it only speaks TLS, and we do not.
-    ``untrusted``: its address, if its certificate cannot be verified.
-    ``refused``: the HTTP status with which it refuses all clients like ours; 0: it did not.
-    ``denied``: its address and its error, if it only refuses our user.
+    ``tls_at``: the node's address, if it requires TLS and we connected without.
+    ``untrusted``: the node's address, if its certificate cannot be verified.
+    ``refused``: the HTTP status with which the node rejects all clients like ours, or 0.
+    ``denied``: the node's address and error text, if it only rejects our user.
     """
 
     why: str
@@ -92,26 +93,29 @@ class UnreachableReason:
 def with_addresses(
     members: Sequence[RaftMember], statuses: Sequence[NodeStatus]
 ) -> tuple[tuple[RaftMember, ...], tuple[str, ...]]:
-    """Return the members with IP addresses in place of host names, and a warning for each member
-    whose name stays because it is unreachable: nobody can tell whether its task is gone. A node
-    with a port of its own may share its address, so it too is found by its id."""
-    where = {one.report.raft_id: one.address for one in statuses}
-    found, warnings = [], []
+    """Replace each member's host name with the address of the node that reports the member's ID.
+
+    A node that was queried on its own port may share an IP address, so it's matched by ID too.
+    Returns the members, and a warning for each unresolved name (except a read replica's), because
+    we can't tell whether that member's task has stopped.
+    """
+    address_by_id = {status.report.raft_id: status.address for status in statuses}
+    resolved, warnings = [], []
     for member in members:
-        answers_at = where.get(member.raft_id, "")
-        by_name = ip_address(member.address) is None
+        responding_address = address_by_id.get(member.raft_id, "")
+        has_host_name = ip_address(member.address) is None
         if has_port(member.address):
             pass  # the adapter has identified the node
-        elif answers_at and (by_name or has_port(answers_at)):
-            member = replace(member, address=answers_at)
-        elif by_name and not member.replica:
+        elif responding_address and (has_host_name or has_port(responding_address)):
+            member = replace(member, address=responding_address)
+        elif has_host_name and not member.replica:
             warnings.append(member.why_not_located())
-        found.append(member)
-    return tuple(found), tuple(warnings)
+        resolved.append(member)
+    return tuple(resolved), tuple(warnings)
 
 
 def ip_address(host: str) -> str | None:
-    """The address in its short form; ``None``: it is a host name."""
+    """Return an IP address in its compressed form, or ``None`` if ``host`` isn't an IP address."""
     try:
         return ipaddress.ip_address(host).compressed
     except ValueError:
@@ -119,16 +123,19 @@ def ip_address(host: str) -> str | None:
 
 
 def reports(statuses: Sequence[NodeStatus]) -> dict[str, MemberStatus]:
-    """Reports by address. A removed member still reports its own id, and so does a new node at
-    the address of an old one."""
-    return {one.address: one.report for one in statuses}
+    """Map each node's address to its report, whether or not the node is a member. A removed member
+    still reports its own ID, and so does a new node at an old member's address."""
+    return {status.address: status.report for status in statuses}
 
 
 def view_if_unqueryable(
     addresses: Sequence[str], refresh: Callable[[float], None]
 ) -> RaftView | None:
-    """Return the view if no node can be queried; ``None``: they can. ``refresh``: gets the
-    credentials for so many seconds, as :meth:`~quorumshift.adapters.access.Access.refresh` does."""
+    """Refresh the credentials, and return ``None`` if the nodes can be queried.
+
+    If there are no addresses or the refresh fails, return an empty view that explains why.
+    ``refresh`` works like :meth:`~quorumshift.adapters.access.Access.refresh`.
+    """
     if not addresses:
         return RaftView(
             (), MemberListSource.UNKNOWN, {}, ("There are no node addresses to query.",)
@@ -138,53 +145,63 @@ def view_if_unqueryable(
     except Transient as error:
         return RaftView((), MemberListSource.UNKNOWN, {}, (f"Could not query the nodes: {error}.",))
     except MissingResource as error:
-        limits = (f"{error}.",)
-        return RaftView((), MemberListSource.UNKNOWN, {}, ("Could not query the nodes.",), limits)
+        unsupported = (f"{error}.",)
+        return RaftView(
+            (), MemberListSource.UNKNOWN, {}, ("Could not query the nodes.",), unsupported
+        )
     return None
 
 
 def unconfirmed(
     statuses: Sequence[NodeStatus], unreachable: Sequence[str], unsupported: tuple[str, ...]
 ) -> RaftView:
-    """Return the view if no quorum confirmed a member list: the list of the most up-to-date node,
-    or none. ``unreachable``: why each of the other nodes does not count."""
-    own = [(one.report.applied_index, one.report.term, one) for one in statuses if one.members]
-    because = "; ".join(unreachable) or "all nodes responded to the status request"
-    if not own:
-        text = f"No voter returned the member list ({because})."
+    """Build the view for when no quorum confirmed the member list, using the most up-to-date node's
+    list if there is one. ``unreachable`` has a reason for each node without a status."""
+    candidates = [
+        (status.report.applied_index, status.report.term, status)
+        for status in statuses
+        if status.members
+    ]
+    reason = "; ".join(unreachable) or "all nodes responded to the status request"
+    if not candidates:
+        text = f"No voter returned the member list ({reason})."
         return RaftView((), MemberListSource.UNKNOWN, reports(statuses), (text,), unsupported)
-    freshest = max(own, key=lambda entry: entry[:2])[2]
+    freshest = max(candidates, key=lambda entry: entry[:2])[2]
     members, warnings = with_addresses(freshest.members or (), statuses)
-    warnings = (own_list(freshest.address, because), *warnings)
+    warnings = (own_list(freshest.address, reason), *warnings)
     return RaftView(members, MemberListSource.LOCAL, reports(statuses), warnings, unsupported)
 
 
 def self_bootstrapped(statuses: Sequence[NodeStatus], hint: str = "") -> dict[str, str]:
-    """Find the nodes that each bootstrapped a cluster of their own. Returns address → the rest of a
-    sentence about it. ``hint``: the server kind's addition to the advice.
+    """Find the nodes that each bootstrapped a separate cluster, and map their addresses to a phrase
+    that describes the problem. ``hint`` is server-specific text to append to the advice.
 
-    Such a node's member list holds only itself. It is recognised only if at least two other nodes
-    respond and all others belong to one cluster. With two clusters of several members, or two lone
-    nodes, nobody can tell which cluster is the service's.
+    Such a node lists only itself as a member. It's recognized only if at least two other nodes
+    respond, and all of those belong to one cluster. With two multi-member clusters, or two lone
+    nodes, we can't tell which cluster is the service's.
     """
-    sizes = Counter(one.cluster for one in statuses)
+    cluster_sizes = Counter(status.cluster for status in statuses)
     alone = [
-        one for one in statuses if one.members and len(one.members) == 1 and sizes[one.cluster] == 1
+        status
+        for status in statuses
+        if status.members and len(status.members) == 1 and cluster_sizes[status.cluster] == 1
     ]
-    others = [one for one in statuses if one not in alone]
-    if len(others) < 2 or len({one.cluster for one in others}) != 1:
+    others = [status for status in statuses if status not in alone]
+    if len(others) < 2 or len({status.cluster for status in others}) != 1:
         return {}
     advice = f"stop the node, and make it join the service's cluster{hint}"
     text = f"formed a separate cluster ({advice})"
-    return {one.address: text for one in alone}
+    return {status.address: text for status in alone}
 
 
 def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
-    """Which addresses belong to which cluster, and what to do about it."""
+    """Build a warning that lists each cluster's nodes. ``hint`` is appended to the advice."""
     by_cluster: dict[str, list[str]] = {}
-    for one in statuses:
-        by_cluster.setdefault(one.cluster, []).append(one.address)
-    sides = " and ".join(f"{', '.join(at)} (cluster {name})" for name, at in by_cluster.items())
+    for status in statuses:
+        by_cluster.setdefault(status.cluster, []).append(status.address)
+    sides = " and ".join(
+        f"{', '.join(addresses)} (cluster {name})" for name, addresses in by_cluster.items()
+    )
     return (
         f"The nodes are in different Raft clusters: {sides}. Stop the node that formed a separate "
         f"cluster, and make it join the existing one{hint}."
@@ -193,13 +210,13 @@ def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
 
 def tls_troubles(unreachable: Sequence[UnreachableReason]) -> Iterator[str]:
     """Yield a sentence, with its remedy, for each TLS problem that makes nodes unreachable."""
-    if secure := [one.tls_at for one in unreachable if one.tls_at]:
+    if tls_only_addresses := [reason.tls_at for reason in unreachable if reason.tls_at]:
         yield (
-            f"TLS is required by {', '.join(secure)}, but quorumshift connected without it. Set "
+            f"TLS is required by {', '.join(tls_only_addresses)}, but quorumshift connected without it. Set "
             'raft.tls to "verify-full", and set raft.secret to a secret whose "ca" key contains '
             "the nodes' CA certificate."
         )
-    if untrusted := [one for one in unreachable if one.untrusted]:
+    if untrusted := [reason for reason in unreachable if reason.untrusted]:
         yield (
             f'{untrusted[0].why}. The "ca" key in raft.secret must contain the CA that signed the '
             "nodes' certificates, and each certificate must match the node's address or "

@@ -1,7 +1,7 @@
-"""Any clustered server, by what ``[raft.declared]`` says of it.
+"""Supports any clustered server through the checks in ``[raft.declared]``.
 
-It has no member list. Each task is a node, and says only whether it is ready. So the guard keeps
-"never two nodes down", and sees neither a quorum nor the copies of the data.
+There's no member list: each task is a node, and only reports whether it's ready. The guard ensures
+that it never has two nodes down, but can't observe a quorum or the data's replicas.
 """
 
 from __future__ import annotations
@@ -61,10 +61,17 @@ class Declared(ServerKind):
         return DeclaredNodes(settings.raft_options, port, access, dialect)
 
     def requests(self, settings: Settings) -> frozenset[StepKind]:
+        """Return the restart steps for which ``[raft.declared]`` defines a request."""
         from quorumshift.domain.handover.steps import StepKind
 
-        keys = {"drain": StepKind.DRAIN, "done": StepKind.DONE, "handover": StepKind.TRANSFER}
-        return frozenset(kind for key, kind in keys.items() if getattr(settings.raft_options, key))
+        step_by_key = {
+            "drain": StepKind.DRAIN,
+            "done": StepKind.DONE,
+            "handover": StepKind.TRANSFER,
+        }
+        return frozenset(
+            step for key, step in step_by_key.items() if getattr(settings.raft_options, key)
+        )
 
     def one_way(self, settings: Settings) -> IrreversibleUpgrades | None:
         from quorumshift.servers.declared.upgrades import ONE_WAY
@@ -72,6 +79,7 @@ class Declared(ServerKind):
         return ONE_WAY.get(settings.raft_options.server)
 
     def checks_replacements(self, settings: Settings) -> bool:
+        """Whether replacements must be checked for a storage change that could lose a shard."""
         from quorumshift.servers.declared.shards import keeps_shards_in_place
 
         return keeps_shards_in_place(settings.raft_options)
@@ -93,37 +101,52 @@ class Declared(ServerKind):
     raft_check_reads_file = True
 
     def may_lose_disk(self, settings: Settings) -> bool:
+        """Whether the user has declared that a node can restart without its data."""
         return bool(settings.raft_options.empty_disk)
 
     def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
+        """Check that each declared container has a health check, and that the preset is up to date.
+
+        An outdated preset, or an absent ``spare`` or ``leader`` container, is only reported as
+        ``unsure``.
+        """
         from quorumshift.servers.declared.upgrades import why_outdated
 
-        table, containers = settings.raft_options, definition.get("containerDefinitions") or ()
+        declaration, containers = (
+            settings.raft_options,
+            definition.get("containerDefinitions") or (),
+        )
         risks = {
             "ready": "the guard cannot verify that a new node has caught up",
             "spare": "the guard cannot verify that a node is safe to stop",
             "leader": "the leader may not be replaced last",
         }
-        for question, name in table.containers.items():
-            if any(one["name"] == name and one.get("healthCheck") for one in containers):
-                yield Finding(question, f"the {name} container has a health check")
+        for check_name, name in declaration.containers.items():
+            if any(
+                container["name"] == name and container.get("healthCheck")
+                for container in containers
+            ):
+                yield Finding(check_name, f"the {name} container has a health check")
             else:
-                seen = (
-                    f"the {name} container is missing or has no health check, so {risks[question]}"
-                )
+                problem = f"the {name} container is missing or has no health check, so {risks[check_name]}"
                 fix = (
                     "add the container definition that `quorumshift doctor` prints, or fix "
-                    f"raft.declared.{question}_container"
+                    f"raft.declared.{check_name}_container"
                 )
-                is_absent = all(one["name"] != name for one in containers)
-                yield Finding(question, seen, fix, unsure=question != "ready" and is_absent)
-        if why := why_outdated(table):
+                is_absent = all(container["name"] != name for container in containers)
+                yield Finding(check_name, problem, fix, unsure=check_name != "ready" and is_absent)
+        if outdated_reason := why_outdated(declaration):
             fix = (
-                f"run `quorumshift init --server {table.server} --config preset.toml`, copy "
+                f"run `quorumshift init --server {declaration.server} --config preset.toml`, copy "
                 "the new keys under [raft] and [raft.declared] to your configuration, and update "
                 "the guard"
             )
-            yield Finding("preset", f"your copy of the preset is outdated: {why}", fix, unsure=True)
+            yield Finding(
+                "preset",
+                f"your copy of the preset is outdated: {outdated_reason}",
+                fix,
+                unsure=True,
+            )
 
     def checks(self) -> ModuleType:
         from quorumshift.servers.declared import doctor

@@ -18,13 +18,14 @@ PAGE = "docs/servers/any-server.md"
 QUESTIONS = ("ready", "caught_up", "spare", "leader", "drain_if", "drained", "done_if")
 VALUES, CHANGES = ("id", "members"), ("handover", "drain", "done")
 _CONTAINER = {"pattern": r"|[\w-]{1,255}", "allowed": "a container name, or empty"}
-_NEEDS = {
+_KEY_DEPENDENCIES = {
     "drain": ("done", "a drained node that is not replaced would stay drained"),
     "drain_if": ("drain", "the setting has no effect"),
     "drained": ("drain", "the setting has no effect"),
     "done_if": ("done", "the setting has no effect"),
     "handover": ("leader", "the guard cannot find the leader to send the request to"),
 }
+"""Key → the key that it requires, and what would go wrong otherwise."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,36 +88,42 @@ class Declaration:
 
     @property
     def containers(self) -> dict[str, str]:
-        """Question → the container that answers it."""
+        """The container whose health check implements each check, by the check's name."""
         names = {key: getattr(self, f"{key}_container") for key in ("ready", "spare", "leader")}
-        return {question: name for question, name in names.items() if name}
+        return {check_name: name for check_name, name in names.items() if name}
 
     @property
     def calls(self) -> tuple[str, ...]:
-        """The keys that have a request."""
+        """The names of the configured keys that send an HTTP request to the nodes."""
         return tuple(name for name in (*QUESTIONS, *VALUES, *CHANGES) if getattr(self, name))
 
 
-def _check_readable(raft: Raft, origin: ConfigSource) -> None:
-    table: Declaration = raft.options
-    if not (table.ready or table.ready_container):
-        origin.refuse(
+def _validate_declaration(raft: Raft, source: ConfigSource) -> None:
+    """Reject a declaration that has no readiness check, lacks a required key, or has invalid
+    syntax."""
+    declaration: Declaration = raft.options
+    if not (declaration.ready or declaration.ready_container):
+        source.refuse(
             "raft.declared.ready", f"is missing. Set either ready or ready_container ({PAGE})"
         )
-    for name, (needed, why) in _NEEDS.items():
-        if getattr(table, name) and not getattr(table, needed):
-            origin.refuse(
+    for name, (required_key, consequence) in _KEY_DEPENDENCIES.items():
+        if getattr(declaration, name) and not getattr(declaration, required_key):
+            source.refuse(
                 f"raft.declared.{name}",
-                f"requires raft.declared.{needed}. Otherwise, {why} ({PAGE})",
+                f"requires raft.declared.{required_key}. Otherwise, {consequence} ({PAGE})",
             )
-    for name in table.calls:
+    for name in declaration.calls:
         try:
-            _parse(name, getattr(table, name), has_id=bool(table.id) and name != "id")
+            _validate_key_syntax(
+                name, getattr(declaration, name), has_id=bool(declaration.id) and name != "id"
+            )
         except ValueError as error:
-            origin.refuse(f"raft.declared.{name}", f"{error} ({PAGE})")
+            source.refuse(f"raft.declared.{name}", f"{error} ({PAGE})")
 
 
-def _parse(name: str, text: str, *, has_id: bool) -> None:
+def _validate_key_syntax(name: str, text: str, *, has_id: bool) -> None:
+    """Raise ``ValueError`` unless ``text`` is a valid check, query or request for the key ``name``.
+    Placeholders are replaced with sample values. ``has_id`` says whether ``{id}`` is allowed."""
     if "{id}" in text and not has_id:
         raise ValueError("uses {id}, but raft.declared.id is not set. Set it, or use {address}")
     if name in QUESTIONS:
@@ -141,5 +148,5 @@ KEYS = ConfigExtension(
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",
     },
-    check_readable=_check_readable,
+    check_readable=_validate_declaration,
 )

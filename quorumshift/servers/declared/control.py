@@ -1,4 +1,8 @@
-"""Asks the nodes what ``[raft.declared]`` says, and sends its requests."""
+"""Runs the checks in ``[raft.declared]`` against the nodes, and sends its requests.
+
+A *check*, such as ``ready`` or ``spare`` (safe to stop), passes or fails. A *query* (``id`` or
+``members``) returns a value. A *request* (``handover``, ``drain`` or ``done``) changes the server.
+"""
 
 from __future__ import annotations
 
@@ -39,13 +43,13 @@ from quorumshift.servers.declared.metrics import is_metrics_page, read_node_coun
 from quorumshift.servers.declared.shards import HAS_NO_ONLY_COPY
 from quorumshift.servers.mapping import PLACEHOLDER, filled, request_of
 
-_SECONDS = 3.0
-"""For one request. No step is done on an observation that took much longer."""
-_LONGEST_REASON = 160
-_UNTRUSTED = (
+_REQUEST_TIMEOUT_SECONDS = 3.0
+"""Kept short, because the guard doesn't act on an observation that took much longer."""
+_MAX_REASON_CHARS = 160
+_UNTRUSTED_CERTIFICATE_ADVICE = (
     '. Check "ca" in raft.secret, and raft.tls_name (wildcards such as *.example.com are allowed)'
 )
-_MISTAKES = {
+_MISCONFIGURATION_BY_STATUS = {
     **dict.fromkeys(range(300, 400), "a redirect (not followed, so use the target path instead)"),
     **dict.fromkeys((401, 403), "access denied (check the user or token in raft.secret)"),
     **dict.fromkeys((404, 405), "unknown path or method (check the request and raft.port)"),
@@ -53,9 +57,16 @@ _MISTAKES = {
 
 
 class Answer(NamedTuple):
-    """``text``: the request, and what came back. ``came``: the node has answered at all.
-    ``usable``: with a yes or a no. ``value``: what was read. ``late``: the request was sent, and
-    its answer did not come in time. ``fails``: its status is no success."""
+    """The result of a check, query or request.
+
+    ``passed``: the check passed, the query found a value, or the request succeeded.
+    ``text``: describes the request and its response.
+    ``responded``: the node sent a response.
+    ``usable``: the response is a real pass or failure, rather than a sign of misconfiguration.
+    ``value``: the value selected from the response.
+    ``timed_out``: the request was sent, but no response arrived in time.
+    ``has_error_status``: the HTTP status wasn't a success.
+    """
 
     yes: bool
     text: str
@@ -66,7 +77,9 @@ class Answer(NamedTuple):
     fails: bool = False
 
 
-class _Said(NamedTuple):
+class _NodeResult(NamedTuple):
+    """A node's status, and the result of its ``members`` query, if any."""
+
     report: MemberStatus
     members: Any = None
 
@@ -81,42 +94,71 @@ class DeclaredNodes:
     dialect: Capabilities
 
     def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
-        """Ask all tasks at once."""
+        """Check all tasks in parallel, using both HTTP checks and ECS container health."""
         return self._view({task.address: task for task in tasks})
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """The same where ECS is not known, so no container counts as healthy."""
-        return self._view({at: Task("", at, Colour.BLUE, ready=True) for at in addresses})
+        """Check the nodes without any data from ECS, so no container counts as healthy."""
+        return self._view(
+            {address: Task("", address, Colour.BLUE, ready=True) for address in addresses}
+        )
 
     def _view(self, tasks: Mapping[str, Task]) -> RaftView:
+        """Check the tasks (keyed by address) in parallel, and build a view in which each is a
+        voter.
+
+        A node that appears to be outside the cluster is reported as unhealthy.
+        """
         if self.table.calls:
             self.access.refresh()
-        # Only an old node is released. Once none is left, the deployment's end needs the answers.
-        old = [at for at, task in tasks.items() if task.colour is Colour.BLUE] or [*tasks]
-        every = [*tasks.values()]
-        found = in_parallel(lambda at: self._report(tasks[at], every, may_stop=at in old), [*tasks])
-        said = {one.report.raft_id: one for one in found if isinstance(one, _Said)}
-        if tasks and not said:
-            return RaftView((), MemberListSource.UNKNOWN, {}, tuple(map(str, found)))
-        reports = {at: one.report for at, one in said.items()}
-        answers = {at: one.members for at, one in said.items() if one.members is not None}
-        locked = [at for at in tasks if tasks[at].locked_until]
-        outside = strays(answers, locked)
+        # Only old nodes are released, so only they need the safe-to-stop checks. Once none is left,
+        # all nodes are checked, because the results are needed to finish the deployment.
+        stop_candidates = [
+            address for address, task in tasks.items() if task.colour is Colour.BLUE
+        ] or [*tasks]
+        all_tasks = [*tasks.values()]
+        results = in_parallel(
+            lambda address: self._report(
+                tasks[address], all_tasks, may_stop=address in stop_candidates
+            ),
+            [*tasks],
+        )
+        responding = {
+            result.report.raft_id: result for result in results if isinstance(result, _NodeResult)
+        }
+        if tasks and not responding:
+            return RaftView((), MemberListSource.UNKNOWN, {}, tuple(map(str, results)))
+        reports = {address: result.report for address, result in responding.items()}
+        member_lists = {
+            address: result.members
+            for address, result in responding.items()
+            if result.members is not None
+        }
+        locked = [address for address in tasks if tasks[address].locked_until]
+        stray_nodes = strays(member_lists, locked)
         if self.table.server in SINGLE_LEADER:
-            outside |= rival_leaders([at for at in reports if reports[at].leader], locked)
-        for at, why in outside.items():
-            reports[at] = MemberStatus(at, 0, None, 0, 0, unhealthy_reason=why)
-        members = tuple(RaftMember(at, at, RaftRole.VOTER) for at in tasks)
+            stray_nodes |= rival_leaders(
+                [address for address in reports if reports[address].leader], locked
+            )
+        for address, reason in stray_nodes.items():
+            reports[address] = MemberStatus(address, 0, None, 0, 0, unhealthy_reason=reason)
+        members = tuple(RaftMember(address, address, RaftRole.VOTER) for address in tasks)
         return RaftView(members, MemberListSource.DECLARED, reports)
 
-    def _report(self, task: Task, every: Sequence[Task], *, may_stop: bool) -> _Said | str:
-        """Returns why there is none, as a sentence."""
+    def _report(
+        self, task: Task, all_tasks: Sequence[Task], *, may_stop: bool
+    ) -> _NodeResult | str:
+        """Check whether a node is ready, whether it leads and, with ``may_stop``, whether it's safe
+        to stop. If the node doesn't respond, return an error message instead.
+
+        Declared servers report no term or log indexes, so those are 0 in the status.
+        """
         table, address = self.table, task.address
         ready = self.ask("ready", address)
         if not ready.came:
             return f"{address}: {ready.text}."
-        if not _lacks(table.ready_container, task):
-            ready = _by_container(table.ready_container, task) or ready
+        if not _lacks_container(table.ready_container, task):
+            ready = _find_container_failure(table.ready_container, task) or ready
         elif not task.ready:
             ready = Answer(False, "ECS does not report the task as healthy")
         if ready.yes and not task.locked_until:
@@ -124,27 +166,33 @@ class DeclaredNodes:
         if ready.yes and table.members:
             ready = self.read("members", address)
         if not ready.yes:
-            return _Said(
+            return _NodeResult(
                 MemberStatus(address, 0, None, 0, 0, unhealthy_reason=f"is not ready: {ready.text}")
             )
         leader = self.ask("leader", address)
-        leads = leader.yes if table.leader else table.leader_container in task.healthy
-        report = MemberStatus(address, 0, address if leads else None, 0, 0)
+        is_leader = leader.yes if table.leader else table.leader_container in task.healthy
+        report = MemberStatus(address, 0, address if is_leader else None, 0, 0)
         if may_stop:
-            report = self._before_release(report, task, every)
+            report = self._before_release(report, task, all_tasks)
         if table.handover and not leader.came:  # it would be stopped without a handover
             report = replace(report, needed=f"may be the leader: {leader.text}")
-        return _Said(report, ready.value if table.members else None)
+        return _NodeResult(report, ready.value if table.members else None)
 
     def _before_release(
-        self, report: MemberStatus, task: Task, every: Sequence[Task]
+        self, report: MemberStatus, task: Task, all_tasks: Sequence[Task]
     ) -> MemberStatus:
-        if move := task.explain_data_move():
-            copies = self._get("spare", task.address, HttpCheck.parse(HAS_NO_ONLY_COPY))
-            if not copies.yes:
-                needed = f"is not safe to stop: {move}, and {copies.text}"
+        """Add any reasons to keep the node locked: ``needed`` if the cluster can't spare the node,
+        and ``undrained`` if it has yet to drain or step down.
+
+        If the replacement wouldn't find the node's data, the node also mustn't hold a shard's only
+        copy.
+        """
+        if data_move := task.explain_data_move():
+            replica_check = self._get("spare", task.address, HttpCheck.parse(HAS_NO_ONLY_COPY))
+            if not replica_check.yes:
+                needed = f"is not safe to stop: {data_move}, and {replica_check.text}"
                 return replace(report, needed=needed, loses_data=True)
-        spare = self._spare_by_container(task, every) or self.ask("spare", task.address)
+        spare = self._spare_by_container(task, all_tasks) or self.ask("spare", task.address)
         drained = self.ask("drained", task.address)
         undrained = "" if drained.yes else f"is not drained yet: {drained.text}"
         return replace(
@@ -153,142 +201,197 @@ class DeclaredNodes:
             undrained="is still the leader" if self.table.handover and report.leader else undrained,
         )
 
-    def _spare_by_container(self, task: Task, every: Sequence[Task]) -> Answer | None:
-        """The no of the container ``spare``. For a task that has neither this one nor ``ready``,
-        the tasks that have it speak: nothing else would show that an old node is behind."""
+    def _spare_by_container(self, task: Task, all_tasks: Sequence[Task]) -> Answer | None:
+        """Return a failure if the task's ``spare`` container isn't healthy, or else ``None``.
+
+        If the task has neither a ``spare`` nor a ``ready`` container, use the other tasks'
+        ``spare`` containers, because nothing else would reveal that an old node is behind.
+        """
         name = self.table.spare_container
         if name in task.containers:
-            return _by_container(name, task)
-        for other in every if _lacks(self.table.ready_container, task) else ():
-            if name in other.containers and (refusal := _by_container(name, other)):
-                return refusal._replace(text=f"{refusal.text} on {other.address}")
+            return _find_container_failure(name, task)
+        for other in all_tasks if _lacks_container(self.table.ready_container, task) else ():
+            if name in other.containers and (failure := _find_container_failure(name, other)):
+                return failure._replace(text=f"{failure.text} on {other.address}")
         return None
 
     def ask(self, name: str, address: str, path: str = "") -> Answer:
-        """Ask one of ``QUESTIONS``, up to its first no. No answer means no, and no question means
-        yes. ``path``: instead of its own."""
+        """Run the checks in the key ``name`` on one node, and stop at the first failure.
+
+        A key without checks passes, and a node that doesn't respond fails. If set, ``path``
+        overrides each check's path.
+        """
         texts = []
         for line in getattr(self.table, name).splitlines():
-            question = HttpCheck.parse(line)
-            answer = self._get(name, address, question._replace(path=path or question.path))
-            if not answer.yes:
-                return answer
-            texts.append(answer.text)
+            check = HttpCheck.parse(line)
+            result = self._get(name, address, check._replace(path=path or check.path))
+            if not result.yes:
+                return result
+            texts.append(result.text)
         return Answer(True, "; ".join(texts))
 
     def read(self, name: str, address: str) -> Answer:
-        """Ask for one of ``VALUES``. It says yes if there is one."""
+        """Run the ``id`` or ``members`` query on one node. The result passes if it has a value."""
         return self._get(name, address, HttpCheck.of_value(getattr(self.table, name)))
 
-    def _get(self, name: str, address: str, question: HttpCheck) -> Answer:
-        if isinstance(own := self._own(address, str(question)), Answer):
-            return own
-        answer, status, body = self._call("GET", address, filled(question.path, own))
-        if not (answer.usable and question.reads_json):
-            return answer._replace(yes=answer.usable and str(status) in question.values)
-        fails = answer.fails
+    def _get(self, name: str, address: str, check: HttpCheck) -> Answer:
+        """Send the GET request for one check or query of the key ``name``, and evaluate the
+        response's status or body. A check that reads the body also needs a successful status."""
+        if isinstance(placeholders := self._own(address, str(check)), Answer):
+            return placeholders
+        result, status, body = self._call("GET", address, filled(check.path, placeholders))
+        if not (result.usable and check.reads_json):
+            return result._replace(yes=result.usable and str(status) in check.values)
+        has_error_status = result.fails
         try:
-            if name == "members" and question.expression and is_metrics_page(body):
-                value = read_node_count(body, question.expression)
+            if name == "members" and check.expression and is_metrics_page(body):
+                value = read_node_count(body, check.expression)
             else:
-                value = question.value_in(_json(body), f"raft.declared.{name}", own)
+                value = check.value_in(_parse_json(body), f"raft.declared.{name}", placeholders)
         except ValueError as error:
-            return answer if fails else Answer(False, f"{answer.text}, but {error}", usable=False)
-        yes, found = (True, "") if name in VALUES else question.meaning(value, own)
-        return answer._replace(
-            yes=yes and not fails, text=answer.text + self._masked(found), value=value
+            return (
+                result
+                if has_error_status
+                else Answer(False, f"{result.text}, but {error}", usable=False)
+            )
+        passed, detail = (True, "") if name in VALUES else check.meaning(value, placeholders)
+        return result._replace(
+            yes=passed and not has_error_status,
+            text=result.text + self._masked(detail),
+            value=value,
         )
 
     def _own(self, address: str, text: str) -> dict[str, str] | Answer:
-        """The values for the placeholders in a text, or why there are none."""
-        own = {"address": endpoint(address)[0]}
+        """Return the node's values for ``{address}`` and, if ``text`` uses it, ``{id}``. Return a
+        failed result instead if the node's ID can't be fetched."""
+        placeholders = {"address": endpoint(address)[0]}
         if "{id}" not in text:
-            return own
-        if not (answer := self.read("id", address)).yes:
-            return answer
-        if not re.fullmatch(r"[\w.@:-]{1,255}", str(answer.value)):
+            return placeholders
+        if not (result := self.read("id", address)).yes:
+            return result
+        if not re.fullmatch(r"[\w.@:-]{1,255}", str(result.value)):
             return Answer(
                 False,
-                f"{answer.text}, but raft.declared.id did not select a valid node ID",
+                f"{result.text}, but raft.declared.id did not select a valid node ID",
                 usable=False,
             )
-        return own | {"id": str(answer.value)}
+        return placeholders | {"id": str(result.value)}
 
     def _masked(self, text: str) -> str:
-        """A stranger may echo our credentials."""
-        for secret in (one for known in self.access.known.logins for one in _secrets(known)):
+        """Hide our credentials in response text, because an unknown server may echo them."""
+        for secret in (
+            value
+            for credentials in self.access.known.logins
+            for value in _list_secret_strings(credentials)
+        ):
             text = text.replace(secret, "***")
         return text
 
     def send(self, name: str, address: str) -> Answer:
-        """Send one of ``CHANGES``, unless its condition says no."""
+        """Send the ``handover``, ``drain`` or ``done`` request to one node.
+
+        The request isn't sent if its ``drain_if`` or ``done_if`` check fails. That counts as a
+        success, unless the check itself got an unusable response or an error status.
+        """
         condition = self.ask(f"{name}_if", address) if name != "handover" else Answer(True, "")
         if not condition.yes:
-            left_out = condition.usable and not condition.fails
-            text = f"skipped because {condition.text}" if left_out else condition.text
-            return condition._replace(yes=left_out, text=text)
-        if isinstance(own := self._own(address, text := getattr(self.table, name)), Answer):
-            return own
-        method, path, body = request_of(text, own)
-        answer, status, reply = self._call(method, address, path, body)
-        if status == HTTPStatus.PRECONDITION_FAILED:  # as Patroni says why nobody can take over
-            reason = self._masked(reply.decode(errors="replace"))[:_LONGEST_REASON]
-            answer = answer._replace(text=f"{answer.text} with {reason!r}")
-        return answer._replace(yes=answer.usable and not answer.fails)
+            is_skipped = condition.usable and not condition.fails
+            text = f"skipped because {condition.text}" if is_skipped else condition.text
+            return condition._replace(yes=is_skipped, text=text)
+        if isinstance(
+            placeholders := self._own(address, text := getattr(self.table, name)), Answer
+        ):
+            return placeholders
+        method, path, body = request_of(text, placeholders)
+        result, status, reply = self._call(method, address, path, body)
+        if status == HTTPStatus.PRECONDITION_FAILED:  # Patroni's body says why no node can lead
+            reason = self._masked(reply.decode(errors="replace"))[:_MAX_REASON_CHARS]
+            result = result._replace(text=f"{result.text} with {reason!r}")
+        return result._replace(yes=result.usable and not result.fails)
 
     def _call(
         self, method: str, address: str, path: str, body: Mapping[str, Any] | None = None
     ) -> tuple[Answer, int, bytes]:
+        """Send one HTTP request, and return a result, the status (0 without a response) and the
+        body.
+
+        The result is never marked as passed, because the caller decides that.
+        """
         try:
             with request(
-                address, self.port, path, body or {}, _SECONDS, self._security, method
-            ) as got:
-                status, text = got.status, got.read(MOST_BYTES)
-                is_page = "html" in got.getheader("Content-Type", "").lower()
+                address,
+                self.port,
+                path,
+                body or {},
+                _REQUEST_TIMEOUT_SECONDS,
+                self._security,
+                method,
+            ) as response:
+                status, text = response.status, response.read(MOST_BYTES)
+                is_html = "html" in response.getheader("Content-Type", "").lower()
         except CallFailed as error:
-            said = f"{method} {path}: {error}{_UNTRUSTED * isinstance(error, Untrusted)}"
-            late = isinstance(error, TimedOut)
-            return Answer(False, said, came=False, usable=False, late=late), 0, b""
-        mistake = _MISTAKES.get(status, "")
-        if status == HTTPStatus.OK and is_page and text.lstrip().startswith(b"<"):
-            mistake = "an HTML page that may be a login form (use an API path instead)"
-        said = f"{method} {path} returned {status}{mistake and f', {mistake}'}"
-        return Answer(False, said, usable=not mistake, fails=status not in SUCCESS), status, text
+            description = f"{method} {path}: {error}{_UNTRUSTED_CERTIFICATE_ADVICE * isinstance(error, Untrusted)}"
+            timed_out = isinstance(error, TimedOut)
+            return Answer(False, description, came=False, usable=False, late=timed_out), 0, b""
+        misconfiguration = _MISCONFIGURATION_BY_STATUS.get(status, "")
+        if status == HTTPStatus.OK and is_html and text.lstrip().startswith(b"<"):
+            misconfiguration = "an HTML page that may be a login form (use an API path instead)"
+        description = (
+            f"{method} {path} returned {status}{misconfiguration and f', {misconfiguration}'}"
+        )
+        return (
+            Answer(False, description, usable=not misconfiguration, fails=status not in SUCCESS),
+            status,
+            text,
+        )
 
     @property
     def _security(self) -> Security:
-        security, known = self.access.security, self.access.known
-        if known.token and self.table.token_header:
-            token, *old = (one.token for one in known.logins)
+        """The connection's security settings, adapted for a custom token header or basic
+        authentication.
+
+        ``logins`` holds the current credentials, followed by the previous ones if there are any.
+        """
+        security, credentials = self.access.security, self.access.known
+        if credentials.token and self.table.token_header:
+            token, *old_tokens = (login.token for login in credentials.logins)
             security = replace(security, header=self.table.token_header)
-        elif known.username and not known.token:
-            token, *old = (f"Basic {_basic(one)}" for one in known.logins)
+        elif credentials.username and not credentials.token:
+            token, *old_tokens = (
+                f"Basic {_encode_basic_auth(login)}" for login in credentials.logins
+            )
         else:
             return security
-        return replace(security, token=token, old_token="".join(old))
+        return replace(security, token=token, old_token="".join(old_tokens))
 
     def drain(self, raft_id: str, via: Sequence[str]) -> None:
-        """Prepare the node that stops next. A handover may take longer than we wait."""
+        """Prepare a node to stop: ask it to step down if it leads, then send the ``drain`` request.
+
+        A ``handover`` that times out isn't an error, since it may take longer than our timeout.
+        """
         self.access.refresh()
-        leads = self.table.handover and self.ask("leader", raft_id).yes
-        if leads and not ((answer := self.send("handover", raft_id)).yes or answer.late):
-            raise _error("handover", answer)
+        needs_handover = self.table.handover and self.ask("leader", raft_id).yes
+        if needs_handover and not ((result := self.send("handover", raft_id)).yes or result.late):
+            raise _build_request_error("handover", result)
         if self.table.drain:
             self._change("drain", [raft_id])
 
     def done(self, via: Sequence[str]) -> None:
-        """Send ``done`` to every node that answers, if it names one; else to one of them."""
+        """Undo the drain. If the ``done`` request has a placeholder, send it to every node in
+        ``via``. Otherwise, one node accepting it is enough."""
         self.access.refresh()
-        each = PLACEHOLDER.search(self.table.done)
-        for some in ([one] for one in via) if each else [via]:
-            self._change("done", some)
+        is_per_node = PLACEHOLDER.search(self.table.done)
+        for addresses in ([address] for address in via) if is_per_node else [via]:
+            self._change("done", addresses)
 
     def _change(self, name: str, addresses: Sequence[str]) -> None:
-        answer = Answer(False, "no node responded", came=False)
+        """Send a request to each address until one accepts it. If none does, raise the last
+        failure."""
+        result = Answer(False, "no node responded", came=False)
         for address in addresses:
-            if (answer := self.send(name, address)).yes:
+            if (result := self.send(name, address)).yes:
                 return
-        raise _error(name, answer)
+        raise _build_request_error(name, result)
 
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         raise ChangeRefused("membership changes are not supported for a declared server")
@@ -296,35 +399,48 @@ class DeclaredNodes:
     admit = promote = transfer = remove = _refuse
 
 
-def _lacks(name: str, task: Task) -> bool:
-    """Whether a task is from before this container was added. ECS's health then stands in for
-    ``ready``, so that the task can be replaced. A new such revision is refused (``judge_task``)."""
+def _lacks_container(name: str, task: Task) -> bool:
+    """Whether the task is known to lack the named container, because it predates that container.
+
+    The task's ECS health then stands in for ``ready``, so that the task can be replaced.
+    ``check_task_definition`` rejects a new revision without the container.
+    """
     return bool(name and task.containers) and name not in task.containers
 
 
-def _by_container(name: str, task: Task) -> Answer | None:
-    """The no of a container's health check."""
+def _find_container_failure(name: str, task: Task) -> Answer | None:
+    """Return a failure if a container is named and ECS doesn't report it as healthy."""
     if not name or name in task.healthy:
         return None
     return Answer(False, f"ECS does not report the {name} container as healthy")
 
 
-def _error(name: str, answer: Answer) -> Exception:
-    error = ChangeRefused if answer.came and not answer.usable else Transient
-    return error(f"raft.declared.{name}: {answer.text}")
+def _build_request_error(name: str, result: Answer) -> Exception:
+    """Build ``ChangeRefused`` if the response suggests misconfiguration, or else ``Transient``."""
+    error_class = ChangeRefused if result.came and not result.usable else Transient
+    return error_class(f"raft.declared.{name}: {result.text}")
 
 
-def _basic(known: NodeCredentials) -> str:
-    return base64.b64encode(f"{known.username}:{known.password}".encode()).decode()
+def _encode_basic_auth(credentials: NodeCredentials) -> str:
+    return base64.b64encode(f"{credentials.username}:{credentials.password}".encode()).decode()
 
 
-def _secrets(known: NodeCredentials) -> tuple[str, ...]:
-    return tuple(filter(None, (known.token, known.username and _basic(known), known.password)))
+def _list_secret_strings(credentials: NodeCredentials) -> tuple[str, ...]:
+    return tuple(
+        filter(
+            None,
+            (
+                credentials.token,
+                credentials.username and _encode_basic_auth(credentials),
+                credentials.password,
+            ),
+        )
+    )
 
 
-def _json(body: bytes) -> Any:
+def _parse_json(body: bytes) -> Any:
     try:
         return json.loads(body)
     except (ValueError, RecursionError):
-        size = f"over {MOST_BYTES:,} bytes" if len(body) >= MOST_BYTES else "not valid JSON"
-        raise ValueError(f"the response is {size}") from None
+        problem = f"over {MOST_BYTES:,} bytes" if len(body) >= MOST_BYTES else "not valid JSON"
+        raise ValueError(f"the response is {problem}") from None

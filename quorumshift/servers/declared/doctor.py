@@ -1,5 +1,8 @@
-"""Checks a declaration. ``doctor`` judges its containers, and prints those that are missing.
-``raft check`` shows each request, and what was made of its answer."""
+"""Checks ``[raft.declared]`` for two commands.
+
+``doctor`` checks the preset and the sidecar containers, and prints any that are missing. ``raft
+check`` runs each declared check, and shows how the response was interpreted.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +37,8 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Capabilities
     from quorumshift.probe.nodes import Nodes
 
-_NO_PATH = "/quorumshift-no-such-path"
-_MEANINGS = {
+_NONEXISTENT_PATH = "/quorumshift-no-such-path"
+_RESULT_LABELS = {
     "ready": ("not ready", "ready"),
     "caught_up": ("not caught up", "caught up"),
     "spare": ("not safe to stop", "safe to stop"),
@@ -44,25 +47,33 @@ _MEANINGS = {
     "drained": ("not drained", "drained"),
     "done_if": ("the done request would be skipped", "the done request would be sent"),
 }
-_MUST_SAY_YES = ("ready", "caught_up", "spare")
+"""Check → its labels for (failed, passed)."""
+_CHECKS_THAT_MUST_PASS = ("ready", "caught_up", "spare")
 
 
 @check("deployment")
 def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Print the declared containers that the task definition lacks, or that are outdated."""
+    """Warn if declared sidecars are missing from the task definition, or the ``spare`` sidecar is
+    outdated, and print the container definitions to use."""
     raft = expected.raft
     definition = facts[read_definition].value
     deployed = definition.deployed(expected) if definition else None
     if not (definition and deployed):
         return
-    checked = {container.name for container in definition.containers if container.health_command}
-    missing = {key: name for key, name in raft.options.containers.items() if name not in checked}
+    health_checked = {
+        container.name for container in definition.containers if container.health_command
+    }
+    missing = {
+        key: name for key, name in raft.options.containers.items() if name not in health_checked
+    }
     problem = f"the task definition is missing these sidecars: {', '.join(missing.values())}"
     action = "once the guard is installed, add them to each task definition, and deploy"
     if not missing:
         name = raft.options.spare_container
         scripts = (
-            f"{c.command} {c.health_command}" for c in definition.containers if c.name == name
+            f"{container.command} {container.health_command}"
+            for container in definition.containers
+            if container.name == name
         )
         if not (defect := why_spare_is_outdated(raft.options.server, " ".join(scripts))):
             return
@@ -73,7 +84,7 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     server = definition.running_raft([raft.port], "") or deployed
     sidecars = Sidecars(recipe, raft, expected.service.desired_count, definition, server)
     fix = [action, recipe.note]
-    if any(getattr(recipe, question) == UNWRITTEN for question in missing):
+    if any(getattr(recipe, check_name) == UNWRITTEN for check_name in missing):
         fix.append(
             f"Replace {UNWRITTEN} with a command that exits with 0 when the check passes ({PAGE})"
         )
@@ -90,48 +101,53 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
 @check("deployment")
 def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
     """Report what the preset can't verify, and server settings that it doesn't fit."""
-    raft, table = expected.raft, expected.raft.options
-    _flag_broken_checks(checks, table, expected.redeploy)
-    if table.server in EXPERIMENTAL:
+    raft, declaration = expected.raft, expected.raft.options
+    _flag_broken_checks(checks, declaration, expected.redeploy)
+    if declaration.server in EXPERIMENTAL:
         fix = "try a deployment and a rollback in staging first"
-        if table.server in SERVERS:
-            fix += f", or switch to the built-in support (`quorumshift manual {table.server}`)"
+        if declaration.server in SERVERS:
+            fix += (
+                f", or switch to the built-in support (`quorumshift manual {declaration.server}`)"
+            )
         checks.warn(
             "experimental preset",
-            f"the {table.server} preset is experimental, and has not been tested against a real "
+            f"the {declaration.server} preset is experimental, and has not been tested against a real "
             "server",
             fix,
         )
-    if limits := limits_of_preset(table.server):
+    if limits := limits_of_preset(declaration.server):
         checks.warn("preset limits", limits, "see `quorumshift manual any-server#presets`")
     if definition := facts[read_definition].value:
-        keys = Configured(
-            table.server,
+        configured = Configured(
+            declaration.server,
             raft.port,
             raft.peer_port,
-            table.ready,
+            declaration.ready,
             raft.tls,
             raft.stabilisation_seconds,
-            table.members,
+            declaration.members,
         )
-        for mismatch in mismatches(keys, definition.containers):
+        for mismatch in mismatches(configured, definition.containers):
             checks.warn(*mismatch)
 
 
-def _flag_broken_checks(checks: Checklist, table: Declaration, next_step: str) -> None:
-    if keys := find_broken_keys(table):
+def _flag_broken_checks(checks: Checklist, declaration: Declaration, next_step: str) -> None:
+    """Fail if the declaration has the shard check that can never fail, and print its
+    replacement."""
+    if keys := find_broken_keys(declaration):
         checks.fail(
             "only copy of a shard",
             f"the expression {BROKEN_EXPRESSION} never matches, so the guard can stop a node that "
             "holds a shard's only copy. Without a persistent volume, that shard's data is lost",
             f"before your next deployment, replace {and_list(keys)} under [raft.declared] with the "
             f"text below, then {next_step}",
-            configuration=tuple(line for key in keys for line in rewrite_key(table, key)),
+            configuration=tuple(line for key in keys for line in rewrite_key(declaration, key)),
         )
 
 
 def recipe_of(server: str) -> Recipe:
-    """Return how containers ask a preset's server. For any other, the commands are left open."""
+    """Load the commands with which sidecars check a preset's server. For any other server, return a
+    recipe whose commands are placeholders."""
     text = Path(__file__).with_name("containers.toml").read_text(encoding="utf-8")
     recipes = (Recipe(**keys) for keys in tomllib.loads(text)["recipe"])
     return next((recipe for recipe in recipes if server in recipe.servers), Recipe())
@@ -139,28 +155,36 @@ def recipe_of(server: str) -> Recipe:
 
 @check("deployment")
 def check_readiness(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check that ``ready`` asks for more than a sign of life. A path's name is only a hint."""
-    table: Declaration = expected.raft.options
+    """Report a ``ready`` check that only proves that the process is alive, not that it has caught
+    up.
+
+    A path's name is only a hint, so a suspicious path is a warning rather than a failure.
+    """
+    declaration: Declaration = expected.raft.options
     definition = facts[read_definition].value
-    questions = [HttpCheck.parse(line) for line in table.ready.splitlines()]
-    if any(question.reads_json or not is_liveness_path(question.path) for question in questions):
+    ready_checks = [HttpCheck.parse(line) for line in declaration.ready.splitlines()]
+    if any(
+        http_check.reads_json or not is_liveness_path(http_check.path)
+        for http_check in ready_checks
+    ):
         return
     fix = f"use a check that fails until the node has caught up ({PAGE})"
-    if not table.ready_container:
-        checks.warn("readiness", f"{questions[0].path} probably {ONLY_ALIVE}", fix)
+    if not declaration.ready_container:
+        checks.warn("readiness", f"{ready_checks[0].path} probably {ONLY_ALIVE}", fix)
     for container in definition.containers if definition else ():
-        is_asked = container.name == table.ready_container
-        if is_asked and is_liveness_command(container.health_command):
+        is_ready_container = container.name == declaration.ready_container
+        if is_ready_container and is_liveness_command(container.health_command):
             checks.fail("readiness", f"the health check of {container.name} {ONLY_ALIVE}", fix)
 
 
 def try_declaration(
     options: Namespace, nodes: Nodes, access: Access, dialect: Capabilities
 ) -> list[Group]:
-    """Return a group for each node. Raises ``InvalidRequest`` and ``InvalidConfiguration``."""
+    """Run ``raft check`` for a declared server. Return a group of results for each node, and a last
+    group for the requests. Raises ``InvalidRequest`` and ``InvalidConfiguration``."""
     file = options.api or Path("quorumshift.toml")
-    table = load_raft(file).options
-    if not isinstance(table, Declaration):
+    declaration = load_raft(file).options
+    if not isinstance(declaration, Declaration):
         raise InvalidRequest(
             f"{file} has no [raft.declared] table. Pass the configuration file with --api ({PAGE})"
         )
@@ -169,54 +193,76 @@ def try_declaration(
             "--spare is not supported for a declared server, because its membership is never "
             "changed"
         )
-    client = DeclaredNodes(table, nodes.port, access, dialect)
-    read = {at: client.read("members", at) for at in nodes.addresses if table.members}
-    outside = strays({at: one.value for at, one in read.items() if one.yes}, ())
-    if table.server in SINGLE_LEADER and table.leader:
-        outside |= rival_leaders([at for at in nodes.addresses if client.ask("leader", at).yes], ())
-    groups = [_ask(client, at, read.get(at), outside.get(at, "")) for at in nodes.addresses]
-    return [*groups, _send(client, nodes.addresses[0], change=options.change)]
+    client = DeclaredNodes(declaration, nodes.port, access, dialect)
+    member_results = {
+        address: client.read("members", address)
+        for address in nodes.addresses
+        if declaration.members
+    }
+    stray_nodes = strays(
+        {address: result.value for address, result in member_results.items() if result.yes}, ()
+    )
+    if declaration.server in SINGLE_LEADER and declaration.leader:
+        stray_nodes |= rival_leaders(
+            [address for address in nodes.addresses if client.ask("leader", address).yes], ()
+        )
+    groups = [
+        _ask(client, address, member_results.get(address), stray_nodes.get(address, ""))
+        for address in nodes.addresses
+    ]
+    return [*groups, _check_requests(client, nodes.addresses[0], change=options.change)]
 
 
-def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray: str) -> Group:
+def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray_reason: str) -> Group:
+    """Run each declared check on one node, and report the results.
+
+    ``members`` is the result of the node's ``members`` query, if one is declared. ``stray_reason``
+    says why the node seems to be outside the cluster, or is empty.
+    """
     checks = Checklist(address)
-    for name in (one for one in QUESTIONS if one in client.table.calls):
-        answer = client.ask(name, address)
-        seen = f"{answer.text}: {_MEANINGS[name][answer.yes]}"
-        if not answer.usable:
-            checks.fail(name, answer.text, f"fix raft.declared.{name} or the node's URL ({PAGE})")
-        elif name == "ready" and answer.yes and client.ask(name, address, _NO_PATH).yes:
+    for name in (key for key in QUESTIONS if key in client.table.calls):
+        result = client.ask(name, address)
+        detail = f"{result.text}: {_RESULT_LABELS[name][result.yes]}"
+        if not result.usable:
+            checks.fail(name, result.text, f"fix raft.declared.{name} or the node's URL ({PAGE})")
+        elif name == "ready" and result.yes and client.ask(name, address, _NONEXISTENT_PATH).yes:
             checks.warn(
                 name,
-                f"{seen}, but the nonexistent path {_NO_PATH} also passes",
+                f"{detail}, but the nonexistent path {_NONEXISTENT_PATH} also passes",
                 "use a path that fails when the node is not ready",
             )
         else:
             fix = f"wait until the node passes this check, or fix raft.declared.{name}"
-            checks.require(answer.yes or name not in _MUST_SAY_YES, name, seen, fix)
+            checks.require(result.yes or name not in _CHECKS_THAT_MUST_PASS, name, detail, fix)
     if members:
-        seen = (
-            f"{members.text}: the node {stray or 'is in the cluster'}"
+        detail = (
+            f"{members.text}: the node {stray_reason or 'is in the cluster'}"
             if members.yes
             else members.text
         )
         fix = "configure the same peers as on the other nodes, or fix raft.declared.members"
-        checks.require(members.yes and not stray, "members", seen, fix)
-    elif stray:
-        checks.fail("members", f"the node {stray}", "configure the same peer list on every node")
+        checks.require(members.yes and not stray_reason, "members", detail, fix)
+    elif stray_reason:
+        checks.fail(
+            "members", f"the node {stray_reason}", "configure the same peer list on every node"
+        )
     fix = "`quorumshift status` shows the nodes' health once the guard is installed"
-    for question, name in client.table.containers.items():
-        seen = f"not tested, because only ECS can report the {name} container's health"
-        if question == "ready" and not client.table.ready:
+    for check_name, name in client.table.containers.items():
+        detail = f"not tested, because only ECS can report the {name} container's health"
+        if check_name == "ready" and not client.table.ready:
             checks.fail(
-                "ready_container", seen, f"run the health check command inside a task. {fix}"
+                "ready_container", detail, f"run the health check command inside a task. {fix}"
             )
         else:
-            checks.warn(f"{question}_container", seen, "run the health check command inside a task")
+            checks.warn(
+                f"{check_name}_container", detail, "run the health check command inside a task"
+            )
     return checks.group()
 
 
-def _send(client: DeclaredNodes, address: str, *, change: bool) -> Group:
+def _check_requests(client: DeclaredNodes, address: str, *, change: bool) -> Group:
+    """Test the ``drain`` and ``done`` requests on one node if ``change`` is set, and report any
+    known broken check. ``handover`` is never sent."""
     checks = Checklist("requests")
     _flag_broken_checks(checks, client.table, "update the guard")
     if client.table.handover:
@@ -225,8 +271,8 @@ def _send(client: DeclaredNodes, address: str, *, change: bool) -> Group:
         if name not in client.table.calls:
             checks.skip("not set in [raft.declared]", name)
         elif change:
-            answer = client.send(name, address)
-            checks.require(answer.yes, name, answer.text, f"fix raft.declared.{name}")
+            result = client.send(name, address)
+            checks.require(result.yes, name, result.text, f"fix raft.declared.{name}")
         else:
             checks.skip("this request is only sent with --change", name)
     return checks.group()

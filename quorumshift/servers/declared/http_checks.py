@@ -1,4 +1,4 @@
-"""Parses the questions of a declaration, and says what an answer means."""
+"""Parses the checks and queries in ``[raft.declared]``, and evaluates their responses."""
 
 from __future__ import annotations
 
@@ -17,11 +17,12 @@ _FORMS = 'must be a check such as "/ready", "/ready = 204" or "/health#/status =
 
 
 class HttpCheck(NamedTuple):
-    """One request, and what is read of its JSON.
+    """A GET request, and the rule for evaluating its response. A check has one of two forms:
 
-    ``PATH[#POINTER][ = A | B]``: yes if the field, or without a pointer the status, has one of the
-    ``values``. ``PATH unless EXPRESSION``: yes if the request succeeds, and that JMESPath
-    expression finds only ``false`` or something empty. What else it finds is the reason.
+    - ``PATH[#POINTER][ = A | B]`` passes if the JSON field, or the HTTP status if there's no
+      pointer, is one of ``values``.
+    - ``PATH unless EXPRESSION`` passes if the request succeeds and the JMESPath expression returns
+      ``false`` or an empty value. Any other result is the reason for the failure.
     """
 
     path: str
@@ -31,102 +32,118 @@ class HttpCheck(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> HttpCheck:
-        """Raises ``ValueError`` with the rest of a sentence that begins with the key."""
+        """Parse a check. Raises a ``ValueError`` whose message is written to follow the key's
+        name."""
         text = text.removeprefix("GET ")
         if _UNLESS in text:
             path, _, expression = text.partition(_UNLESS)
-            return cls(_path(path.strip()), expression=_compiled(expression))
-        where, wanted = _split(text)
-        path, mark, pointer = where.partition("#")
-        values = tuple(filter(None, (one.strip().strip("\"'") for one in wanted.split("|"))))
-        unquoted = re.sub(_QUOTED, "", wanted)
-        if re.search(r"\s[!<>~]|#.*[!<>~]$|[!<>]$", where) or re.search(", | or ", unquoted):
+            return cls(_validate_path(path.strip()), expression=_validate_expression(expression))
+        selector, expected = _split_selector_and_values(text)
+        path, hash_sign, pointer = selector.partition("#")
+        values = tuple(filter(None, (value.strip().strip("\"'") for value in expected.split("|"))))
+        unquoted = re.sub(_QUOTED, "", expected)
+        # Reject comparisons such as != or >=, and alternatives that aren't separated by "|".
+        if re.search(r"\s[!<>~]|#.*[!<>~]$|[!<>]$", selector) or re.search(", | or ", unquoted):
             raise ValueError(
                 'can only list passing values, as in "= green | yellow". Quote any value that '
                 "contains a comma"
             )
-        if not re.fullmatch(f"{PATH}({POINTER})?", PLACEHOLDER.sub("1", where)):
+        if not re.fullmatch(f"{PATH}({POINTER})?", PLACEHOLDER.sub("1", selector)):
             raise ValueError(_FORMS)
-        if mark and not values:
-            raise ValueError(f'must specify the expected value, as in "{where} = true"')
-        if not mark and not all(re.fullmatch(r"[25]\d\d", one) for one in values):
+        if hash_sign and not values:
+            raise ValueError(f'must specify the expected value, as in "{selector} = true"')
+        if not hash_sign and not all(re.fullmatch(r"[25]\d\d", value) for value in values):
             raise ValueError(
                 'must list HTTP status codes, or include a JSON pointer such as "#/status"'
             )
-        return cls(path, mark + pointer, values or ("200",))
+        return cls(path, hash_sign + pointer, values or ("200",))
 
     @classmethod
     def of_value(cls, text: str) -> HttpCheck:
-        """Parse ``PATH#POINTER`` or ``PATH#EXPRESSION``, which asks for a value."""
-        path, _, rest = text.removeprefix("GET ").partition("#")
-        if not rest or " = " in rest:
+        """Parse ``PATH#POINTER`` or ``PATH#EXPRESSION``, which selects a value without testing
+        it."""
+        path, _, selector = text.removeprefix("GET ").partition("#")
+        if not selector or " = " in selector:
             raise ValueError(
                 'must select a value, as in "/status#/name" or "/cluster#members[].name"'
             )
-        if rest.startswith("/"):
-            return cls(_path(path), f"#{rest}")
-        return cls(_path(path), expression=_compiled(rest))
+        if selector.startswith("/"):
+            return cls(_validate_path(path), f"#{selector}")
+        return cls(_validate_path(path), expression=_validate_expression(selector))
 
     @property
     def reads_json(self) -> bool:
-        """Whether the status is not enough."""
+        """Whether the check reads the response's body, and not just its HTTP status."""
         return bool(self.pointer or self.expression)
 
-    def value_in(self, document: Any, key: str, own: Mapping[str, str]) -> Any:
-        """Return what it points at. ``own``: the node's values for the placeholders. Raises
-        ``ValueError``."""
+    def value_in(self, document: Any, key: str, placeholders: Mapping[str, str]) -> Any:
+        """Return the value that the pointer or expression selects in a JSON document.
+
+        If there's no such value, raises a ``ValueError`` that mentions the configuration ``key``.
+        """
         if self.pointer:
-            found = pick(key, self.pointer, document)
-            if found in (None, "") and not self.values:
+            value = pick(key, self.pointer, document)
+            if value in (None, "") and not self.values:
                 raise ValueError(f"the field that {key} selects is empty")
-            return found
+            return value
         import jmespath
         from jmespath.exceptions import JMESPathTypeError
 
         try:
-            found = jmespath.search(_filled(self.expression, own), document)
+            value = jmespath.search(_fill_placeholders(self.expression, placeholders), document)
         except (JMESPathTypeError, TypeError):  # their text may quote the whole response
             raise ValueError(
                 f"a field in the {key} expression is missing or has an unexpected type"
             ) from None
-        if found is None:  # a misspelt field must not mean yes
+        if value is None:  # a misspelt field must not pass the check
             raise ValueError(f"the {key} expression matched nothing in the response")
-        return found
+        return value
 
-    def meaning(self, value: Any, own: Mapping[str, str]) -> tuple[bool, str]:
-        """Return whether a value means yes, and how to say what was found."""
-        word = value if isinstance(value, str) else json.dumps(value)
+    def meaning(self, value: Any, placeholders: Mapping[str, str]) -> tuple[bool, str]:
+        """Return whether the selected value passes the check, and a message suffix that shows the
+        value."""
+        text = value if isinstance(value, str) else json.dumps(value)
         if self.expression:
-            yes = value is False or value in ("", [], {})
-            return yes, "" if yes else f" with {word[:_LONGEST_REASON]}"
-        wanted = [_filled(one, own) for one in self.values]
-        wanted = [one.lower() for one in wanted] if isinstance(value, bool) else wanted
-        shown = "(an object or array)" if isinstance(value, dict | list) else word[:_LONGEST_VALUE]
-        return word in wanted, f" with {self.pointer} = {shown}"
+            passed = value is False or value in ("", [], {})
+            return passed, "" if passed else f" with {text[:_LONGEST_REASON]}"
+        expected = [_fill_placeholders(candidate, placeholders) for candidate in self.values]
+        expected = (
+            [candidate.lower() for candidate in expected] if isinstance(value, bool) else expected
+        )
+        display_value = (
+            "(an object or array)" if isinstance(value, dict | list) else text[:_LONGEST_VALUE]
+        )
+        return text in expected, f" with {self.pointer} = {display_value}"
 
 
-def _split(text: str) -> tuple[str, str]:
-    """Split a question into where to look and the values. A query may hold ``==``, as a filter or
-    base64 does. So without a space that separates only before statuses, or after a pointer."""
+def _split_selector_and_values(text: str) -> tuple[str, str]:
+    """Split a check at its equals sign, into ``PATH[#POINTER]`` and the expected values.
+
+    A query string may contain ``==``, in a filter or in base64. So ``==`` without an adjacent space
+    is a separator only before HTTP statuses or after a pointer.
+    """
     for separator in _SEPARATORS:
-        if found := re.search(separator, text):
-            return text[: found.start()], text[found.end() :]
-    path, mark, rest = text.partition("#")
-    pointer, _, wanted = rest.partition("==")
-    return path + mark + pointer, wanted
+        if match := re.search(separator, text):
+            return text[: match.start()], text[match.end() :]
+    path, hash_sign, rest = text.partition("#")
+    pointer, _, expected = rest.partition("==")
+    return path + hash_sign + pointer, expected
 
 
-def _filled(text: str, own: Mapping[str, str]) -> str:
-    return PLACEHOLDER.sub(lambda found: own[found[1]], text)
+def _fill_placeholders(text: str, placeholders: Mapping[str, str]) -> str:
+    return PLACEHOLDER.sub(lambda match: placeholders[match[1]], text)
 
 
-def _path(path: str) -> str:
+def _validate_path(path: str) -> str:
+    """Return the path unchanged, or raise ``ValueError`` if it's invalid with sample values filled
+    in."""
     if not re.fullmatch(PATH, PLACEHOLDER.sub("1", path)):
         raise ValueError(f'has an invalid path {path!r}. Use a path such as "/status"')
     return path
 
 
-def _compiled(expression: str) -> str:
+def _validate_expression(expression: str) -> str:
+    """Return the expression unchanged, or raise ``ValueError`` if it isn't valid JMESPath."""
     import jmespath  # botocore brings it
 
     try:

@@ -1,4 +1,5 @@
-"""Finds the nodes that are alone, or in another cluster, from ``members`` or ``leader``."""
+"""Uses the ``members`` and ``leader`` results to find nodes that are alone or in another
+cluster."""
 
 from __future__ import annotations
 
@@ -13,32 +14,55 @@ can't apply to every server: a sharded one has several leaders."""
 
 
 def strays(answers: Mapping[str, Any], locked: Collection[str]) -> dict[str, str]:
-    """Return address → the rest of a sentence, for each node that is not in the guarded cluster.
+    """Find the nodes outside the guarded cluster, and map their addresses to a phrase that says
+    why.
 
-    An answer is a number of nodes, a list of them, or the id of a cluster. The guarded cluster is
-    the one with the most ``locked`` nodes, because these were seen in it before.
+    ``answers`` holds each node's ``members`` result: a node count, a list of nodes, or a cluster
+    ID. Nodes whose lists or IDs overlap are in the same cluster. The guarded cluster has the most
+    ``locked`` nodes, since those were members before, and then the most nodes. In a tie, both sides
+    are reported.
     """
-    names = {at: _names(one) for at, one in answers.items() if not isinstance(one, int | float)}
-    sizes = {at: len(names[at]) if at in names else one for at, one in answers.items()}
-    found = {
-        at: ALONE for at, size in sizes.items() if size < 2 and not isinstance(answers[at], str)
+    names = {
+        address: _names(answer)
+        for address, answer in answers.items()
+        if not isinstance(answer, int | float)
     }
-    together = {at: its for at, its in names.items() if at not in found}
+    sizes = {
+        address: len(names[address]) if address in names else answer
+        for address, answer in answers.items()
+    }
+    reasons = {
+        address: ALONE
+        for address, size in sizes.items()
+        if size < 2 and not isinstance(answers[address], str)
+    }
+    peers_by_node = {address: peers for address, peers in names.items() if address not in reasons}
 
-    def weight(its: frozenset[str]) -> tuple[int, int]:
-        agree = [at for at, theirs in together.items() if theirs & its]
-        return sum(at in locked for at in agree), len(agree)
+    def rank_cluster(peers: frozenset[str]) -> tuple[int, int]:
+        same_cluster = [
+            address for address, other_peers in peers_by_node.items() if other_peers & peers
+        ]
+        return sum(address in locked for address in same_cluster), len(same_cluster)
 
-    for at, its in together.items():
-        rivals = (other for other, theirs in together.items() if not theirs & its)
-        if rival := next((one for one in rivals if weight(together[one]) >= weight(its)), None):
-            found[at] = f"is in a different cluster from {rival}"
-    return found
+    for address, peers in peers_by_node.items():
+        rivals = (other for other, other_peers in peers_by_node.items() if not other_peers & peers)
+        if rival := next(
+            (
+                other
+                for other in rivals
+                if rank_cluster(peers_by_node[other]) >= rank_cluster(peers)
+            ),
+            None,
+        ):
+            reasons[address] = f"is in a different cluster from {rival}"
+    return reasons
 
 
 def rival_leaders(leaders: Collection[str], locked: Collection[str]) -> dict[str, str]:
-    """Like :func:`strays`, for the nodes that claim to be the only leader. If exactly one of them
-    is locked, it was in the cluster first. Otherwise none of them can be trusted."""
+    """If several nodes claim to be the only leader, map each untrusted one's address to the reason.
+
+    If exactly one of them is locked, it was in the cluster first. Otherwise none can be trusted.
+    """
     return {
         address: f"may have formed its own cluster: both it and {rival} claim to be the leader"
         for address in leaders
@@ -48,5 +72,6 @@ def rival_leaders(leaders: Collection[str], locked: Collection[str]) -> dict[str
 
 
 def _names(answer: Any) -> frozenset[str]:
+    """Convert a cluster ID or a list of nodes to a set of JSON strings, to test for overlap."""
     items = [answer] if isinstance(answer, str) else answer
-    return frozenset(json.dumps(one, sort_keys=True) for one in items)
+    return frozenset(json.dumps(item, sort_keys=True) for item in items)

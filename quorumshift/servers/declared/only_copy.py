@@ -18,18 +18,18 @@ _PRESET = Path(__file__).with_name("presets") / "opensearch.toml"
 _FIXED_CHECK = re.compile(r'"""/_cluster/state/routing_table.*?"""', re.DOTALL)
 
 
-def find_broken_keys(table: Declaration) -> list[str]:
+def find_broken_keys(declaration: Declaration) -> list[str]:
     """Return the keys that contain the broken check."""
-    return [key for key in QUESTIONS if _is_broken(getattr(table, key))]
+    return [key for key in QUESTIONS if _is_broken(getattr(declaration, key))]
 
 
-def rewrite_key(table: Declaration, key: str) -> list[str]:
+def rewrite_key(declaration: Declaration, key: str) -> list[str]:
     """Return the key as lines of TOML, with the current preset's check in place of the broken one.
     The key's other checks stay as the user wrote them."""
     for_spare, for_drained = _FIXED_CHECK.findall(_PRESET.read_text(encoding="utf-8"))
     fixed = for_drained if key == "drained" else for_spare
     lines = [f"{key} = ["]
-    for check in getattr(table, key).splitlines():
+    for check in getattr(declaration, key).splitlines():
         value = fixed if _is_broken(check) else json.dumps(check, ensure_ascii=False)
         lines += f"    {value},".splitlines()
     return [*lines, "]"]

@@ -20,9 +20,13 @@ HAS_NO_ONLY_COPY = (
 )
 
 
-def keeps_shards_in_place(table: Declaration) -> bool:
+def keeps_shards_in_place(declaration: Declaration) -> bool:
     """Whether the guard can find a node's shards, and doesn't move them away before it restarts."""
-    return table.server in ("opensearch", "elasticsearch") and bool(table.id) and not table.drained
+    return (
+        declaration.server in ("opensearch", "elasticsearch")
+        and bool(declaration.id)
+        and not declaration.drained
+    )
 
 
 def find_data_directories(container: Mapping[str, Any]) -> tuple[str, ...]:

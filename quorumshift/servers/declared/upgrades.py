@@ -1,8 +1,7 @@
-"""The upgrades that the makers of the presets' servers do not let anybody undo, and the presets
-that are outdated.
+"""Lists the upgrades that each preset's server can't roll back, and detects outdated presets.
 
-They are here and not in the presets, so that they also hold for a file that an earlier release has
-drafted. For any other server ``deployment.irreversible`` says it.
+These rules live outside the presets so that they also apply to a configuration that an earlier
+release generated. For other servers, users set ``deployment.irreversible``.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ ONE_WAY = {
 }
 """``raft.declared.server`` → its rule."""
 _LONE_NODE = "a node that has formed its own cluster counts as ready"
-_LACKS = {
+_KEYS_MISSING_FROM_OLD_PRESETS = {
     "cockroachdb": (
         "spare_container",
         "the guard doesn't wait for under-replicated ranges to recover",
@@ -78,17 +77,18 @@ _OLD_SCRIPTS = {
 """``raft.declared.server`` → text that only 0.5.0's ``spare`` container has, and its defect."""
 
 
-def why_outdated(table: Declaration) -> str:
-    """Say what a file risks that has an earlier preset; empty: nothing."""
-    if table.server == "patroni" and "pause" not in table.spare:
+def why_outdated(declaration: Declaration) -> str:
+    """Return the risk of keeping this copy of an earlier preset, or an empty string if it's
+    current."""
+    if declaration.server == "patroni" and "pause" not in declaration.spare:
         return (
             "the guard would replace a node while the cluster is paused, and the new node "
             "wouldn't start"
         )
-    if table.server == "patroni" and "to_number(replay_lag) >" in table.spare:
+    if declaration.server == "patroni" and "to_number(replay_lag) >" in declaration.spare:
         return "the spare check treats a replica whose lag is unknown as caught up"
-    key, risk = _LACKS.get(table.server, ("server", ""))
-    return "" if getattr(table, key) else risk
+    key, risk = _KEYS_MISSING_FROM_OLD_PRESETS.get(declaration.server, ("server", ""))
+    return "" if getattr(declaration, key) else risk
 
 
 def why_spare_is_outdated(server: str, script: str) -> str:

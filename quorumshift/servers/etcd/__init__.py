@@ -54,7 +54,8 @@ class Etcd(ServerKind):
     )
 
     def one_way(self, settings: Settings) -> IrreversibleUpgrades:
-        """See "Upgrade etcd from v3.5 to v3.6": the cluster is upgraded once every member is."""
+        """Return the rule that a minor upgrade is irreversible once every member runs the new
+        version (see "Upgrade etcd from v3.5 to v3.6")."""
         from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 
         return IrreversibleUpgrades((self.name,), MINOR, at_first_start=False)
@@ -90,6 +91,11 @@ class Etcd(ServerKind):
     def raft_check(
         self, options: Namespace, nodes: Nodes, access: Access
     ) -> tuple[CheckedRaft, NodeApi]:
+        """Build the client for ``raft check``, which may add and remove a *spare* node as a test.
+
+        Raises ``InvalidRequest`` if gRPC's packages are missing, or if the spare's peer URL belongs
+        to another member, which the test would then change by mistake.
+        """
         from quorumshift.adapters.connection import has_port
         from quorumshift.servers.etcd.client import EtcdClient
         from quorumshift.servers.etcd.control import EtcdRaft
@@ -107,11 +113,13 @@ class Etcd(ServerKind):
             spare=nodes.spare,
             spare_host=nodes.spare_host,
         )
-        if has_port(nodes.spare):  # only its peer port tells it from the members at its address
+        if has_port(nodes.spare):  # it shares an IP address, so its peer port identifies it
             view = raft.observe(nodes.addresses)
-            members = {one.raft_id for one in view.members if one.address == nodes.spare}
+            ids_at_spare = {
+                member.raft_id for member in view.members if member.address == nodes.spare
+            }
             for address, report in view.reports.items():
-                if report.raft_id in members and address != nodes.spare:
+                if report.raft_id in ids_at_spare and address != nodes.spare:
                     raise InvalidRequest(
                         f"--peer-port {options.peer_port} is already used by member {address}. "
                         "Pass the spare node's peer port instead"

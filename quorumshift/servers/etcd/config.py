@@ -14,25 +14,27 @@ ETCD_PORT, ETCD_PEER_PORT = 2379, 2380
 """The ports that etcd registered: for clients, and for other members."""
 
 
-def _check_launcher(configuration: Configuration, origin: ConfigSource) -> None:
-    raft, where = configuration.raft, "raft.launcher"
+def _check_launcher(configuration: Configuration, source: ConfigSource) -> None:
+    """If ``raft.launcher`` is set, reject discovery and port settings that the launcher can't
+    use."""
+    raft, key = configuration.raft, "raft.launcher"
     if not raft.launcher:
         return
     if not configuration.discovery.cloud_map and not configuration.adopt.service:
-        origin.refuse(
-            where,
+        source.refuse(
+            key,
             "requires discovery.cloud_map so that the tasks can find each other. Add cloud_map = "
             f'"{configuration.service.name}.internal" to [discovery]',
         )
     if not raft.bootstrap_port or raft.bootstrap_port != raft.recovery_port:
-        origin.refuse(
-            where,
+        source.refuse(
+            key,
             "requires raft.bootstrap_port and raft.recovery_port to be set to the same port (got "
             f"{raft.bootstrap_port} and {raft.recovery_port}), because the launcher uses one port "
             "for both",
         )
     if raft.port == configuration.service.port and configuration.layout.has_load_balancer:
-        origin.refuse(
+        source.refuse(
             "raft.port",
             f"must differ from service.port (both are {raft.port}). In a blue/green deployment, a "
             "new task receives traffic before its etcd starts, so the launcher runs a proxy on "
@@ -51,6 +53,6 @@ KEYS = ConfigExtension(
     },
     defaults={"raft.port": ETCD_PORT, "raft.peer_port": ETCD_PEER_PORT},
     check=_check_launcher,
-    # A label from which the cluster's id is made, and the kind of token that etcd issues.
+    # These aren't secrets: one seeds the cluster's ID, and the other selects a type of token.
     plain_variables=("ETCD_INITIAL_CLUSTER_TOKEN", "ETCD_AUTH_TOKEN"),
 )

@@ -54,16 +54,18 @@ _REMOVE = "/v3/cluster/member/remove"
 
 
 class EtcdRaft(Changes):
-    """A cluster of etcd members (implements :class:`~quorumshift.ports.RaftControl`).
+    """Observes and changes an etcd cluster (implements :class:`~quorumshift.ports.RaftControl`).
 
-    ``client``: calls them. ``timeout``: seconds for one call to one node; :meth:`observe` takes at
-    most two of them, however many nodes are unreachable, and a third to test the user's role.
-    To sign in takes up to three seconds more, at all voters at once. A learner that needs a new
-    token comes after them. ``peer_port``: the same on every node.
-    ``max_learners``: how many learners they take, which no server reports.
-    ``spare``: a node that will be admitted. If it brings its own port, only ``peer_port`` tells it
-    from the other members at its address until it has started. ``spare_host``: how its peer URL
-    spells that address; etcd does not join as ``localhost`` if it was admitted as ``127.0.0.1``.
+    ``timeout``: seconds for one call to one node. :meth:`observe` takes at most two timeouts,
+    however many nodes are unreachable, and a third to test the user's role. Signing in, at all
+    voters in parallel, adds up to three seconds. A learner that needs a new token is queried
+    afterwards.
+    ``peer_port``: the peer port, which is the same on every node.
+    ``max_learners``: how many learners the cluster accepts, which etcd doesn't report.
+    ``spare``: the address of a node that will be admitted. If this includes a port, only
+    ``peer_port`` distinguishes the node from other members on that host until it has started.
+    ``spare_host``: the host in the spare's peer URL. etcd won't join as ``localhost`` if it was
+    admitted as ``127.0.0.1``.
     """
 
     def __init__(
@@ -89,28 +91,29 @@ class EtcdRaft(Changes):
         return self._nodes.observe(addresses)
 
     def compare(self, addresses: Sequence[str]) -> Comparison:
-        """See ``ports.raft.Comparing``."""
+        """Check whether the members at these addresses hold the same data."""
         return self._copies.compare(addresses)
 
     def admit(self, address: str, via: Sequence[str]) -> None:
-        """Make the node at ``address`` a learner. Its process need not run yet."""
+        """Add the node at ``address`` as a learner, through the nodes in ``via``. Its process need
+        not be running yet. A rejection is ignored if the node turns out to be admitted already."""
         host = self._hosts.get(address) or endpoint(address)[0]
-        peer = f"{self._nodes.peer_scheme(via)}://{url_host(host)}:{self._peer_port}"
+        peer_url = f"{self._nodes.peer_scheme(via)}://{url_host(host)}:{self._peer_port}"
         change = Change(
             what=f"add {address} as a learner",
             path=_ADD,
-            body={"peerURLs": [peer], "isLearner": True},
-            done=lambda view: _has_place(address, view),
+            body={"peerURLs": [peer_url], "isLearner": True},
+            done=lambda view: _is_admitted(address, view),
         )
-        look_at = (*via, address)
+        addresses_to_observe = (*via, address)
         try:
-            self._make(change, via, look_at)
+            self._make(change, via, addresses_to_observe)
         except ChangeRefused:
-            if not change.done(self.observe(look_at)):
+            if not change.done(self.observe(addresses_to_observe)):
                 raise
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
-        """Make a learner a voter. ``Transient`` while the learner is catching up."""
+        """Make a learner a voter. Raises ``Transient`` while the learner is catching up."""
         change = Change(
             what=f"promote member {raft_id}",
             path=_PROMOTE,
@@ -121,12 +124,13 @@ class EtcdRaft(Changes):
         self._make(change, via)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
-        """Remove a member, unless it leads. Its process ends by itself a moment later."""
+        """Remove a member, or raise if it's the leader. The member's process exits a moment
+        later."""
         change = Change(
             what=f"remove member {raft_id}",
             path=_REMOVE,
             body={"ID": raft_id},
-            done=shows(lambda members: raft_id not in {m.raft_id for m in members}),
+            done=shows(lambda members: raft_id not in {member.raft_id for member in members}),
             already=("member not found",),
         )
         refuse_if_leader(change.what, raft_id, self.observe(via))
@@ -146,9 +150,9 @@ class EtcdRaft(Changes):
         return is_done(change.what, change.already, address, response)
 
 
-def _has_place(address: str, view: RaftView) -> bool:
-    """Whether a confirmed list has a member that the node at ``address`` is, or may become. A voter
-    that is listed there, but is not that node, is one whose task is gone."""
+def _is_admitted(address: str, view: RaftView) -> bool:
+    """Whether the confirmed member list has a learner at ``address``, or a voter with the ID that
+    the node there reports. Any other voter at that address belongs to a task that has stopped."""
     report = view.reports.get(address)
     return view.membership is MemberListSource.CONFIRMED and any(
         member.address == address
@@ -163,13 +167,13 @@ def _has_place(address: str, view: RaftView) -> bool:
 # alone do not tell *no* from *not yet*.
 
 
-_LEARNER = "not supported for learner"
-_BUSY = 429
+_LEARNER_ERROR = "not supported for learner"
+_TOO_MANY_REQUESTS = 429
 _FAILED = 500
 """From this HTTP status on, etcd may have begun the change before it failed, so it is no
 refusal."""
 
-_NOT_YET = {
+_TRANSIENT_ERROR_ADVICE = {
     "unhealthy cluster": (
         "etcd only allows membership changes after the voters have been connected for 5 s. "
         f"{LOOK_AGAIN}. If this persists, look for an unreachable voter"
@@ -184,7 +188,7 @@ _NOT_YET = {
     ),
     "not leader": f"The leader has changed. {LOOK_AGAIN}",
 }
-_NO = {
+_PERMANENT_ERROR_ADVICE = {
     "too many learner": (
         "Promote or remove the existing learner first. If it is a read replica, raise "
         "--max-learners on every member (docs/servers/etcd.md)"
@@ -197,37 +201,39 @@ _NO = {
 }
 
 
-def is_done(what: str, already: Sequence[str], address: str, response: JsonResponse) -> bool:
-    """Whether the change is made. ``False``: this node cannot decide; try another.
+def is_done(
+    action: str, already_done_errors: Sequence[str], address: str, response: JsonResponse
+) -> bool:
+    """Return ``True`` if the response confirms the change, or ``False`` to try another node.
 
-    ``what``: the change, as a verb. ``already``: error texts that mean that it was made before.
-    Raises ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*.
+    Raises ``ChangeRefused`` for a permanent rejection, and ``Transient`` for a temporary one.
+    ``action`` is a verb phrase that describes the change in those errors.
     """
     if response.ok:
-        return _lists_members(response)
+        return _has_member_list(response)
     message = response.message
-    if not message.startswith("etcdserver: ") or _LEARNER in message:
+    if not message.startswith("etcdserver: ") or _LEARNER_ERROR in message:
         return False
-    seen = f"Cannot {what}: {address} returned {response}"
-    if (advice := _advice(_NOT_YET, message)) is not None:
-        raise Transient(f"{seen}. {advice}")
-    if any(text in message for text in already):
+    failure = f"Cannot {action}: {address} returned {response}"
+    if (advice := _find_advice(_TRANSIENT_ERROR_ADVICE, message)) is not None:
+        raise Transient(f"{failure}. {advice}")
+    if any(text in message for text in already_done_errors):
         return True
-    if (advice := _advice(_NO, message)) is not None:
-        raise ChangeRefused(f"{seen}. {advice}")
-    if response.status < _FAILED and response.status != _BUSY:
-        raise ChangeRefused(f"{seen}. {READ_THE_LOG}")
+    if (advice := _find_advice(_PERMANENT_ERROR_ADVICE, message)) is not None:
+        raise ChangeRefused(f"{failure}. {advice}")
+    if response.status < _FAILED and response.status != _TOO_MANY_REQUESTS:
+        raise ChangeRefused(f"{failure}. {READ_THE_LOG}")
     return False
 
 
-def _lists_members(response: JsonResponse) -> bool:
-    """Whether a response has the new member list. That of a leadership transfer does not, so the
-    caller has to observe the cluster."""
+def _has_member_list(response: JsonResponse) -> bool:
+    """Whether a response includes the new member list. The response to a leadership transfer
+    doesn't, so the caller has to observe the cluster."""
     try:
         return bool(read_members(response.body))
     except ValueError:
         return False
 
 
-def _advice(known: Mapping[str, str], message: str) -> str | None:
-    return next((advice for text, advice in known.items() if text in message), None)
+def _find_advice(advice_by_error: Mapping[str, str], message: str) -> str | None:
+    return next((advice for text, advice in advice_by_error.items() if text in message), None)

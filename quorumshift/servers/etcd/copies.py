@@ -1,14 +1,15 @@
-"""Compares the copies of etcd's members at one revision, while writes go on.
+"""Compares the members' copies of the data at one etcd revision, while writes continue.
 
 1. Each member reports its revision, and then its commit index (``Status`` in
-   ``api/v3rpc/maintenance.go``). The highest of each make the *point*: the entry that made that
-   revision is at or before that index.
-2. So a sound member that has applied the index has the revision. One that has not has lost writes.
-3. Each member hashes the history of its keys up to the revision (``HashKV``). If one cannot, as a
-   learner, all count their keys too.
+``api/v3rpc/maintenance.go``). The highest revision and index are the *target*. The log entry that
+created that revision is at or before that index.
+2. So a healthy member that has applied the target index has the target revision. A member without
+the revision has lost writes.
+3. Each member hashes its key history up to the revision (``HashKV``). If any member can't, such as
+a learner, all members also count their keys.
 
-A hash also depends on the last compaction, so hashes count only if that is the same. Leases, users
-and roles are in no hash.
+A hash depends on the last compaction, so hashes are compared only if that is the same. Leases,
+users and roles aren't hashed.
 """
 
 from __future__ import annotations
@@ -33,11 +34,11 @@ from quorumshift.servers.etcd.view import number, release
 MOST_HASHED_BYTES = 64 << 20
 """A larger database is not hashed: a member applies no write while it hashes (``hashByRev`` in
 ``mvcc/kvstore.go`` holds the read lock)."""
-_GATEWAY_HASHES = (3, 5, 10)
+_MIN_GATEWAY_HASH_VERSION = (3, 5, 10)
 """Before this version the JSON gateway has no path for ``HashKV`` (etcd-io/etcd pull 16490)."""
-_ATTEMPTS = 3
+_MAX_ATTEMPTS = 3
 _POLL_SECONDS = 0.02
-_ALL_KEYS = {"key": "AA==", "range_end": "AA==", "count_only": True, "serializable": True}
+_COUNT_ALL_KEYS = {"key": "AA==", "range_end": "AA==", "count_only": True, "serializable": True}
 _REMEDY = (
     "Replace that node first with `quorumshift replace`. If it has a volume, remove the member "
     "and add it back without its data (docs/servers/copies.md)."
@@ -46,7 +47,8 @@ _REMEDY = (
 
 @dataclass(frozen=True, slots=True)
 class _Position:
-    """What a status says of a member's copy. ``hashes``: we can call its ``HashKV``."""
+    """A member's revision, log indexes and database size, and whether we can call its
+    ``HashKV``."""
 
     revision: int
     committed: int
@@ -56,9 +58,12 @@ class _Position:
 
 
 @dataclass(frozen=True, slots=True)
-class _Copy:
-    """A copy at the point. ``lacks``: it does not have the revision. ``hashed``: the revision of
-    the last compaction, and the hash."""
+class _CopySummary:
+    """A summary of one member's data at the target revision.
+
+    ``text``: the key count or revision, which is both compared and displayed.
+    ``hashed``: the revision of the last compaction, and the hash.
+    """
 
     text: str
     lacks: bool = False
@@ -72,93 +77,111 @@ class EtcdCopies:
         self._client, self._seconds = client, seconds
 
     def compare(self, addresses: Sequence[str]) -> Comparison:
-        """Compare until the copies agree, or have differed twice. A compaction that is under way
-        can spoil one attempt."""
-        deadline, differed = Deadline(self._seconds), False
-        found = cannot_tell_now("There are no members to query")
-        for attempt in range(_ATTEMPTS if addresses else 0):
-            found = self._attempt(addresses, deadline, uncached=attempt > 0)
-            differs = found.agreement is Agreement.DIFFER
-            if found.agreement is Agreement.AGREE or (differs and differed):
-                return found
+        """Compare the copies until they agree or have differed twice, or attempts or time run out.
+        A single difference is inconclusive, because a running compaction can cause it."""
+        deadline, differed_before = Deadline(self._seconds), False
+        comparison = cannot_tell_now("There are no members to query")
+        for attempt in range(_MAX_ATTEMPTS if addresses else 0):
+            comparison = self._compare_once(addresses, deadline, uncached=attempt > 0)
+            differs = comparison.agreement is Agreement.DIFFER
+            if comparison.agreement is Agreement.AGREE or (differs and differed_before):
+                return comparison
             if deadline.remaining() <= 2 * _POLL_SECONDS:
                 break
-            differed |= differs
-        if found.agreement is Agreement.DIFFER:
+            differed_before |= differs
+        if comparison.agreement is Agreement.DIFFER:
             return cannot_tell_now(
                 "The nodes' data differed in one consistency check, but a second check has not "
                 "confirmed the difference yet"
             )
-        return found
+        return comparison
 
-    def _attempt(
+    def _compare_once(
         self, addresses: Sequence[str], deadline: Deadline, *, uncached: bool
     ) -> Comparison:
+        """Choose a target revision, summarize each member's data at that revision, and compare
+        them.
+
+        With ``uncached``, avoid etcd's hash cache where possible (see :meth:`_fetch_hash`).
+        """
         try:
-            positions = in_parallel(lambda at: self._position(at, deadline), addresses)
+            positions = in_parallel(
+                lambda address: self._fetch_position(address, deadline), addresses
+            )
         except _UnreadError as error:
             return cannot_tell_now(f"{error.address} {error}")
-        revision = max(one.revision for one in positions)
-        index = max(one.committed for one in positions)
-        small = max(one.size for one in positions) <= MOST_HASHED_BYTES
-        counts = not (small and all(one.hashes for one in positions))
-        first = dict(zip(addresses, positions, strict=True))
+        revision = max(position.revision for position in positions)
+        index = max(position.committed for position in positions)
+        is_small_enough = max(position.size for position in positions) <= MOST_HASHED_BYTES
+        must_count_keys = not (is_small_enough and all(position.hashes for position in positions))
+        initial_positions = dict(zip(addresses, positions, strict=True))
 
-        def read(address: str) -> _Copy | str:
+        def summarize_copy(address: str) -> _CopySummary | str:
             try:
-                if (now := first[address]).revision < revision:
-                    now = self._caught_up(address, index, deadline)
-                if now.revision < revision:
-                    return _Copy(f"only revision {now.revision}", lacks=True)
-                copy = _Copy(f"revision {revision}")
-                if counts:
-                    asked = {**_ALL_KEYS, "revision": revision}
-                    keys = self._call(address, "kv/range", asked, deadline).get("count")
-                    copy = _Copy(f"{number(keys):,} keys")
-                if not (small and now.hashes):
+                if (current := initial_positions[address]).revision < revision:
+                    current = self._wait_until_applied(address, index, deadline)
+                if current.revision < revision:
+                    return _CopySummary(f"only revision {current.revision}", lacks=True)
+                copy = _CopySummary(f"revision {revision}")
+                if must_count_keys:
+                    request = {**_COUNT_ALL_KEYS, "revision": revision}
+                    key_count = self._call(address, "kv/range", request, deadline).get("count")
+                    copy = _CopySummary(f"{number(key_count):,} keys")
+                if not (is_small_enough and current.hashes):
                     return copy
-                newest = uncached and now.revision == revision
-                return replace(copy, hashed=self._hash(address, revision, deadline, newest=newest))
+                newest = uncached and current.revision == revision
+                return replace(
+                    copy, hashed=self._fetch_hash(address, revision, deadline, newest=newest)
+                )
             except (_UnreadError, ValueError) as error:
                 return str(error)
 
-        return _judge(revision, dict(zip(addresses, in_parallel(read, addresses), strict=True)))
+        return _judge(
+            revision, dict(zip(addresses, in_parallel(summarize_copy, addresses), strict=True))
+        )
 
-    def _caught_up(self, address: str, index: int, deadline: Deadline) -> _Position:
-        """Wait until the member has applied ``index``. Its revision is read after that."""
-        while (behind := index - self._position(address, deadline).applied) > 0:
+    def _wait_until_applied(self, address: str, index: int, deadline: Deadline) -> _Position:
+        """Wait until the member has applied ``index``, then fetch its position again, so that the
+        revision is read after the index was applied."""
+        while (behind := index - self._fetch_position(address, deadline).applied) > 0:
             if deadline.remaining() <= 2 * _POLL_SECONDS:
                 raise _UnreadError(address, f"still has {behind:,} log entries to apply")
             time.sleep(_POLL_SECONDS)
-        return self._position(address, deadline)
+        return self._fetch_position(address, deadline)
 
-    def _hash(
+    def _fetch_hash(
         self, address: str, revision: int, deadline: Deadline, *, newest: bool
     ) -> tuple[int, int]:
-        """``newest``: first ask for revision 0. If the newest revision is also the compacted one,
-        old servers refuse its number, and newer ones answer from a cache that a new member lacks
-        (etcd-io/etcd pull 14457, ``mvcc/hash.go``)."""
-        found = self._call(address, "maintenance/hashkv", {}, deadline) if newest else {}
-        if _revision(found) != revision:
-            found = self._call(address, "maintenance/hashkv", {"revision": revision}, deadline)
-        return number(found.get("compact_revision")), number(found.get("hash"))
+        """Return the member's last compacted revision, and the hash of its keys at ``revision``.
 
-    def _position(self, address: str, deadline: Deadline) -> _Position:
+        With ``newest``, first request the latest revision without giving its number. If that
+        revision is also the compacted one, old servers reject its number, and newer ones answer
+        from a cache that a new member lacks (etcd-io/etcd pull 14457, ``mvcc/hash.go``).
+        """
+        response = self._call(address, "maintenance/hashkv", {}, deadline) if newest else {}
+        if _parse_revision(response) != revision:
+            response = self._call(address, "maintenance/hashkv", {"revision": revision}, deadline)
+        return number(response.get("compact_revision")), number(response.get("hash"))
+
+    def _fetch_position(self, address: str, deadline: Deadline) -> _Position:
         status = self._call(address, "maintenance/status", {}, deadline)
         try:
             names = ("raftIndex", "raftAppliedIndex", "dbSizeInUse")
             committed, applied, size = (number(status.get(name)) for name in names)
-            if not _revision(status):
+            if not _parse_revision(status):
                 raise ValueError("the revision is missing")
-            modern = release(str(status.get("version"))) >= _GATEWAY_HASHES
-            hashes = (modern or self._client.speaks_grpc) and not status.get("isLearner")
-            return _Position(_revision(status), committed, applied, size, hashes)
+            gateway_can_hash = release(str(status.get("version"))) >= _MIN_GATEWAY_HASH_VERSION
+            can_hash = (gateway_can_hash or self._client.speaks_grpc) and not status.get(
+                "isLearner"
+            )
+            return _Position(_parse_revision(status), committed, applied, size, can_hash)
         except ValueError as error:
             raise _UnreadError(address, f"returned an invalid etcd status ({error})") from None
 
     def _call(
         self, address: str, path: str, body: Mapping[str, object], deadline: Deadline
     ) -> Mapping[str, Any]:
+        """Call etcd's API, and return the response's body. Raises ``_UnreadError`` on failure."""
         try:
             response = self._client.post(address, f"/v3/{path}", body, deadline.remaining())
         except (CallFailed, QuorumshiftError) as error:
@@ -176,27 +199,43 @@ class _UnreadError(Exception):
         self.address = address
 
 
-def _revision(body: Mapping[str, Any]) -> int:
+def _parse_revision(body: Mapping[str, Any]) -> int:
     header = body.get("header")
     return number(header.get("revision")) if isinstance(header, dict) else 0
 
 
-def _judge(revision: int, found: Mapping[str, _Copy | str]) -> Comparison:
-    """``found``: address → its copy, or why it was not read."""
-    copies = {at: one for at, one in found.items() if isinstance(one, _Copy)}
-    unread = {at: one for at, one in found.items() if isinstance(one, str)}
-    counts = {at: one.text for at, one in copies.items()}
-    readings = [Reading(f"the keys at revision {revision}", counts, unread)]
-    what = f"the number of keys at revision {revision}"
-    hashed = {at: one.hashed for at, one in copies.items() if one.hashed}
+def _judge(revision: int, summaries: Mapping[str, _CopySummary | str]) -> Comparison:
+    """Compare the members' key counts, and their hashes if at least two members have one.
+
+    ``summaries`` maps each address to its summary, or to the reason why it couldn't be read. If a
+    member on the majority's side lacks the revision, no member is treated as safe to replace.
+    """
+    copies = {
+        address: summary
+        for address, summary in summaries.items()
+        if isinstance(summary, _CopySummary)
+    }
+    read_errors = {address: error for address, error in summaries.items() if isinstance(error, str)}
+    counts = {address: summary.text for address, summary in copies.items()}
+    readings = [Reading(f"the keys at revision {revision}", counts, read_errors)]
+    subject = f"the number of keys at revision {revision}"
+    hashed = {address: summary.hashed for address, summary in copies.items() if summary.hashed}
     if len(hashed) > 1:
-        what = f"the hash of the keys at revision {revision}"
-        last = max(compacted for compacted, _ in hashed.values())
-        values = {at: f"hash {one:08x}" for at, (since, one) in hashed.items() if since == last}
-        late = dict.fromkeys(hashed.keys() - values, f"has not compacted revision {last} yet")
-        readings.append(Reading(f"the key history at revision {revision}", values, unread | late))
-    result = compare(what, readings, _REMEDY)
-    if any(one.lacks and at not in result.odd for at, one in copies.items()):
-        # The odd one has writes that the majority lacks, and may be their only copy.
+        subject = f"the hash of the keys at revision {revision}"
+        last_compaction = max(compacted for compacted, _ in hashed.values())
+        hashes = {
+            address: f"hash {digest:08x}"
+            for address, (compacted, digest) in hashed.items()
+            if compacted == last_compaction
+        }
+        not_compacted = dict.fromkeys(
+            hashed.keys() - hashes, f"has not compacted revision {last_compaction} yet"
+        )
+        readings.append(
+            Reading(f"the key history at revision {revision}", hashes, read_errors | not_compacted)
+        )
+    result = compare(subject, readings, _REMEDY)
+    if any(summary.lacks and address not in result.odd for address, summary in copies.items()):
+        # The outlier has writes that the majority lacks, and may be their only copy.
         return replace(result, majority=False, odd=result.members, spare=())
     return result

@@ -13,7 +13,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Facts
 from quorumshift.doctor.service import read_definition
 
-_LOCAL = ("serializable=true", "/livez")
+_LOCAL_HEALTH_MARKERS = ("serializable=true", "/livez")
 """Parts of the paths at which etcd reports its own health, without a quorum. etcd 3.5.1 accepts
 ``serializable=true`` and still needs a quorum."""
 
@@ -22,15 +22,17 @@ _LOCAL = ("serializable=true", "/livez")
 def check_health_path(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Check the path that ECS and the load balancer request, if it is on etcd's port."""
+    """Check that the health path works without a quorum, if it's requested on etcd's own port."""
     port, path = expected.service.health
-    also = " and both target groups' health check paths" if expected.adopt.blue_target_group else ""
-    if expected.raft.port == port and not expected.in_place:  # there nobody requests this key
+    target_group_advice = (
+        " and both target groups' health check paths" if expected.adopt.blue_target_group else ""
+    )
+    if expected.raft.port == port and not expected.in_place:  # in-place mode ignores this path
         checks.require(
-            any(each in path for each in _LOCAL),
+            any(marker in path for marker in _LOCAL_HEALTH_MARKERS),
             "health check",
             path,
-            f"set service.health_path{also} to /health?serializable=true (etcd 3.5.3 or later). "
+            f"set service.health_path{target_group_advice} to /health?serializable=true (etcd 3.5.3 or later). "
             "If the quorum is lost, the current path fails on every node, so ECS stops all tasks "
             "and their data is lost",
         )
@@ -40,18 +42,18 @@ def check_health_path(
 def check_health_commands(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Check the containers of an adopted revision. ``etcdctl endpoint health`` reads a key, which
-    needs a quorum."""
+    """Fail if an essential container of an adopted service has a health check that needs a quorum.
+    For example, ``etcdctl endpoint health`` does, because it reads a key."""
     definition = facts[read_definition].value
     if not (expected.adopt.service and definition):
         return
     needs_quorum = re.compile(rf"endpoint\W+health|:{expected.raft.port}/(health|readyz)\b")
-    for one in definition.containers:
-        command = one.health_command
-        local = any(each in command for each in _LOCAL)
-        if needs_quorum.search(command) and not (local or one.optional):
+    for container in definition.containers:
+        command = container.health_command
+        is_local = any(marker in command for marker in _LOCAL_HEALTH_MARKERS)
+        if needs_quorum.search(command) and not (is_local or container.optional):
             checks.fail(
-                f"health check of {one.name}",
+                f"health check of {container.name}",
                 "if the quorum is lost, this check fails on every node and ECS stops all tasks",
                 "register and deploy a revision whose health check runs `etcdctl endpoint status` "
                 "or requests /health?serializable=true",

@@ -1,4 +1,4 @@
-"""Makes the calls of etcd's JSON gateway over gRPC, so that the rest is the same for both."""
+"""Translates calls to etcd's JSON gateway into gRPC, so that other code works with either."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _CALLS: Mapping[str, tuple[str, Any, Any]] = {
     "/v3/maintenance/transfer-leadership": ("Maintenance/MoveLeader", wire.Transfer, wire.Nothing),
 }
 """The gateway's path → the method, its request and its response."""
-_HTTP = {
+_HTTP_STATUS_BY_GRPC_CODE = {
     "INVALID_ARGUMENT": 400,
     "FAILED_PRECONDITION": 400,
     "UNAUTHENTICATED": 401,
@@ -37,7 +37,7 @@ _HTTP = {
     "RESOURCE_EXHAUSTED": 429,
     "UNAVAILABLE": 503,
 }
-"""gRPC's status → HTTP's (``google/rpc/code.proto``). Any other is 500: it may have been done."""
+"""From ``google/rpc/code.proto``. Other codes become 500, since the call may have taken effect."""
 
 
 def post(
@@ -48,11 +48,12 @@ def post(
     seconds: float,
     security: Security,
 ) -> JsonResponse:
-    """See :func:`~quorumshift.adapters.http.post`."""
+    """Make the gRPC call for a gateway ``path``, and return the response that the gateway would.
+    This is the gRPC equivalent of :func:`~quorumshift.adapters.http.post`."""
     try:
         message = grpc.call(address, port, *_request(path, body), seconds, security)
     except grpc.Declined as error:
-        return JsonResponse(_HTTP.get(error.code, 500), {"message": str(error)})
+        return JsonResponse(_HTTP_STATUS_BY_GRPC_CODE.get(error.code, 500), {"message": str(error)})
     with awaiting_reply(endpoint(address, port)[1], seconds, DecodeError):
         return JsonResponse(200, _response(path, message))
 
@@ -60,13 +61,15 @@ def post(
 def stream(
     address: str, port: int, path: str, seconds: float, security: Security
 ) -> Iterator[Mapping[str, Any]]:
-    """See :func:`~quorumshift.adapters.http.stream`."""
+    """Make the streaming gRPC call for a gateway ``path``, and yield each message as a
+    dictionary."""
     with awaiting_reply(port, seconds, grpc.Declined, DecodeError):
         for message in grpc.stream(address, port, *_request(path, {}), seconds, security):
             yield _response(path, message)
 
 
 def _request(path: str, body: Mapping[str, object]) -> tuple[str, bytes]:
+    """Return the gRPC method and serialized request for a gateway path and JSON body."""
     name, request_type, _ = _CALLS[path]
     return f"/etcdserverpb.{name}", ParseDict(dict(body), request_type()).SerializeToString()
 

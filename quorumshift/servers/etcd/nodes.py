@@ -58,7 +58,7 @@ _STATUS = "/v3/maintenance/status"
 _LIST = "/v3/cluster/member/list"
 _ONLY_GRPC = "only accepts gRPC"
 _UNKNOWN_HOST = "HTTP 421"
-_NEED_GRPC = {
+_ERRORS_REQUIRING_GRPC = {
     NO_PAGE: "etcd's JSON gateway is not enabled on the nodes.",
     _ONLY_GRPC: (
         "The nodes only accept gRPC on this port, for example because --listen-client-http-urls "
@@ -90,44 +90,56 @@ class EtcdNodes:
         nodes belong to several clusters in any other way, the member list is unknown, because
         nobody can tell which cluster is the service's.
         """
-        asked = tuple(dict.fromkeys(addresses))
-        if (view := view_if_unqueryable(asked, self._client.refresh)) is not None:
+        unique_addresses = tuple(dict.fromkeys(addresses))
+        if (view := view_if_unqueryable(unique_addresses, self._client.refresh)) is not None:
             return view
         with self._client.for_one_observation() as reader:
             nodes = copy.copy(self)
             nodes._client = reader
-            return nodes._observe(asked)
+            return nodes._observe(unique_addresses)
 
-    def _observe(self, asked: Sequence[str]) -> RaftView:
-        with ThreadPoolExecutor(max_workers=len(asked)) as pool:
-            answers = list(pool.map(self.ask, asked))
-            answers = list(pool.map(self._ask_again, asked, answers))
+    def _observe(self, addresses: Sequence[str]) -> RaftView:
+        """Fetch every status, exclude the nodes that formed their own cluster or wrongly reject our
+        user, and ask the rest for a confirmed member list."""
+        with ThreadPoolExecutor(max_workers=len(addresses)) as pool:
+            answers = list(pool.map(self.ask, addresses))
+            answers = list(pool.map(self._ask_again, addresses, answers))
         statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
         unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
-        apart = self_bootstrapped(statuses, _JOIN_HINT)
-        statuses = [one for one in statuses if one.address not in apart]
-        if len({one.cluster for one in statuses}) > 1:
+        lone_nodes = self_bootstrapped(statuses, _JOIN_HINT)
+        statuses = [node for node in statuses if node.address not in lone_nodes]
+        if len({node.cluster for node in statuses}) > 1:
             warning = several_clusters(statuses, _JOIN_HINT)
             return RaftView((), MemberListSource.UNKNOWN, reports(statuses), (warning,))
-        statuses, refusing = _without_refusing(statuses)
+        statuses, refusing = _split_off_rejecting_nodes(statuses)
         unreachable += refusing
-        confirmed = self._confirmed([one.address for one in statuses if one.confirms])
-        if confirmed is not None:
-            statuses = [self._with_role_tested(one) for one in statuses]
-        limits = unsupported(
-            statuses, unreachable, confirmed=confirmed is not None, has_user=self._client.has_user
+        confirmed_members = self._confirmed([node.address for node in statuses if node.confirms])
+        if confirmed_members is not None:
+            statuses = [self._with_role_tested(node) for node in statuses]
+        limitations = unsupported(
+            statuses,
+            unreachable,
+            confirmed=confirmed_members is not None,
+            has_user=self._client.has_user,
         )
-        if confirmed is None:
+        if confirmed_members is None:
             return replace(
-                unconfirmed(statuses, [one.why for one in unreachable], limits), other_cluster=apart
+                unconfirmed(statuses, [node.why for node in unreachable], limitations),
+                other_cluster=lone_nodes,
             )
-        members, warnings = with_addresses(confirmed, statuses)
+        members, warnings = with_addresses(confirmed_members, statuses)
         return RaftView(
-            members, MemberListSource.CONFIRMED, reports(statuses), warnings, limits, apart
+            members,
+            MemberListSource.CONFIRMED,
+            reports(statuses),
+            warnings,
+            limitations,
+            lone_nodes,
         )
 
     def _with_role_tested(self, status: EtcdStatus) -> EtcdStatus:
-        """Test at the leader whether our user may change members, and not only read."""
+        """If this node leads and lets our user read, test whether the user may also change members.
+        Return the status with any rejection in ``refusal``."""
         if status.refusal != "" or status.report.leader != status.report.raft_id:
             return status
         return replace(
@@ -138,20 +150,21 @@ class EtcdNodes:
         self, address: str, status: EtcdStatus | UnreachableReason
     ) -> EtcdStatus | UnreachableReason:
         """Query a learner again if it was queried before any voter had signed us in."""
-        early = isinstance(status, UnreachableReason) and lacks_token(status.why)
-        return self.ask(address) if early else status
+        was_too_early = isinstance(status, UnreachableReason) and lacks_token(status.why)
+        return self.ask(address) if was_too_early else status
 
     def ask(self, address: str) -> EtcdStatus | UnreachableReason:
-        """Return the node's own status, or why it counts as unreachable."""
+        """Fetch a node's status, or return why it's unreachable. For a voter, also fetch its local
+        member list, and test whether it accepts our user."""
         deadline = Deadline(self._timeout)
         try:
             status = self.post(address, _STATUS, {})
             if not status.ok:
                 denied = (address, status.message) if refuses_us(status.message) else ("", "")
                 return UnreachableReason(f"{address} returned {status}", denied=denied)
-            learner = bool(status.body.get("isLearner"))
-            members = None if learner else self._members(address, deadline.remaining(), False)
-            refusal = "" if learner else self._client.refusal(address, deadline.remaining())
+            is_learner = bool(status.body.get("isLearner"))
+            members = None if is_learner else self._members(address, deadline.remaining(), False)
+            refusal = "" if is_learner else self._client.refusal(address, deadline.remaining())
             return read_status(address, status.body, members, refusal=refusal)
         except Untrusted as error:
             return UnreachableReason(f"{address}: {error}", untrusted=address)
@@ -163,19 +176,19 @@ class EtcdNodes:
     def _other_protocol(
         self, address: str, error: NoReply, deadline: Deadline
     ) -> UnreachableReason:
-        """Find out whether a node that gave no usable answer wants TLS, or gRPC."""
-        client, why = self._client, f"{address}: {error}"
-        closed_plain = isinstance(error, Closed) and not client.speaks_tls
-        if closed_plain and speaks_tls(address, client.port, deadline.remaining()):
-            return UnreachableReason(why, tls_at=address)
-        no_http = isinstance(error, Closed) or isinstance(error.cause, BadStatusLine)
-        if no_http and client.could_speak_grpc(address, deadline.remaining()):
+        """Explain why a node sent no usable response, probing whether it requires TLS or gRPC."""
+        client, reason = self._client, f"{address}: {error}"
+        closed_without_tls = isinstance(error, Closed) and not client.speaks_tls
+        if closed_without_tls and speaks_tls(address, client.port, deadline.remaining()):
+            return UnreachableReason(reason, tls_at=address)
+        is_not_http = isinstance(error, Closed) or isinstance(error.cause, BadStatusLine)
+        if is_not_http and client.could_speak_grpc(address, deadline.remaining()):
             return UnreachableReason(f"{address} {_ONLY_GRPC}")
         closed = isinstance(error, Closed) or isinstance(error.cause, SSLEOFError)
         if closed and client.speaks_tls and not client.speaks_grpc:
             # Newer gRPC servers close a TLS connection that has not asked for HTTP/2, unread.
-            why += " (if etcd runs with --listen-client-http-urls, set raft.grpc = true)"
-        return UnreachableReason(why)
+            reason += " (if etcd runs with --listen-client-http-urls, set raft.grpc = true)"
+        return UnreachableReason(reason)
 
     def post(
         self,
@@ -184,40 +197,42 @@ class EtcdNodes:
         body: Mapping[str, object],
         seconds: float | None = None,
     ) -> JsonResponse:
-        """One call; see :meth:`EtcdClient.post`."""
+        """Call etcd's API on one node, with the default timeout unless ``seconds`` is set."""
         return self._client.post(address, path, body, seconds or self._timeout)
 
     def peer_scheme(self, addresses: Sequence[str]) -> str:
-        """``https`` if the members speak TLS with each other, ``http`` if not. If no node returns
-        the member list, they are assumed to do as with clients."""
+        """Return the scheme of the members' peer URLs: ``https`` or ``http``. If no node returns
+        the member list, assume that peers use the same scheme as clients."""
         for address in addresses:
             try:
-                listed = self.post(address, _LIST, {"linearizable": False})
-                if listed.ok:
-                    return peer_scheme(listed.body)
+                response = self.post(address, _LIST, {"linearizable": False})
+                if response.ok:
+                    return peer_scheme(response.body)
             except (NotSent, NoReply, ValueError):
                 continue
         return "https" if self._client.speaks_tls else "http"
 
     def _confirmed(self, voters: Sequence[str]) -> tuple[RaftMember, ...] | None:
-        """The member list as a quorum knows it, from the first voter that gets it in time."""
+        """Ask all voters for a quorum-confirmed member list, and return the first one, or
+        ``None``."""
         if not voters:
             return None
         pool = ThreadPoolExecutor(max_workers=len(voters))
         try:
-            asked = [pool.submit(self._members, one, self._timeout, True) for one in voters]
-            for answer in as_completed(asked):
-                if (members := answer.result()) is not None:
+            futures = [pool.submit(self._members, voter, self._timeout, True) for voter in voters]
+            for future in as_completed(futures):
+                if (members := future.result()) is not None:
                     return members
             return None
         finally:
-            # A voter that is cut off from the others needs its whole timeout. We do not wait for
-            # it.
+            # Don't wait for a partitioned voter, which would use its whole timeout.
             pool.shutdown(wait=False, cancel_futures=True)
 
     def _members(
         self, address: str, seconds: float, linearizable: bool
     ) -> tuple[RaftMember, ...] | None:
+        """Fetch one node's member list, or return ``None`` on failure. With ``linearizable``, a
+        quorum must confirm the list."""
         try:
             response = self.post(address, _LIST, {"linearizable": linearizable}, seconds)
             return read_members(response.body, self._peers) if response.ok else None
@@ -225,18 +240,25 @@ class EtcdNodes:
             return None
 
 
-def _without_refusing(
+def _split_off_rejecting_nodes(
     statuses: Sequence[EtcdStatus],
 ) -> tuple[list[EtcdStatus], list[UnreachableReason]]:
-    """Leave out the nodes that refuse our user though others accept it. etcd 3.5.0 to 3.5.4 does so
-    after it has got a snapshot, until it is started again (etcd-io/etcd issue 13134)."""
-    voters = [one for one in statuses if not one.report.learns]
-    refuse = [one for one in voters if one.refusal]
-    if not any(one.refusal == "" for one in voters):
+    """Treat voters as unreachable if they reject our user while another voter accepts it. Return
+    the remaining statuses, and a reason for each excluded node.
+
+    etcd 3.5.0 to 3.5.4 does this after receiving a snapshot, until it's restarted (etcd-io/etcd
+    issue 13134).
+    """
+    voters = [status for status in statuses if not status.report.learns]
+    rejecting = [status for status in voters if status.refusal]
+    if not any(status.refusal == "" for status in voters):
         return list(statuses), []
-    why = "rejected credentials that other nodes accept. Restart etcd on that node"
-    refusing = [UnreachableReason(f"{one.address} {why} ({one.refusal!r})") for one in refuse]
-    return [one for one in statuses if one not in refuse], refusing
+    problem = "rejected credentials that other nodes accept. Restart etcd on that node"
+    unreachable = [
+        UnreachableReason(f"{status.address} {problem} ({status.refusal!r})")
+        for status in rejecting
+    ]
+    return [status for status in statuses if status not in rejecting], unreachable
 
 
 def unsupported(
@@ -246,46 +268,50 @@ def unsupported(
     confirmed: bool,
     has_user: bool,
 ) -> tuple[str, ...]:
-    """Return a sentence, with its remedy, for each trait of this cluster that is unsupported.
+    """Return a message, with a fix, for each problem that prevents us from managing this cluster:
+    rejected credentials, an old etcd version, or the wrong protocol.
 
-    ``confirmed``: a quorum has confirmed the member list. ``has_user``: there is one to sign in.
+    ``confirmed``: a quorum confirmed the member list.
+    ``has_user``: credentials are configured.
     """
-    denied = [(one.address, one.refusal) for one in statuses if one.refusal]
+    denied = [(node.address, node.refusal) for node in statuses if node.refusal]
     if not statuses:  # from 3.5.28 on even a status needs a user
-        denied = [one.denied for one in unreachable if one.denied[1]]
-    found = list(_refusals(denied, has_user))
-    voters = [one for one in statuses if not one.report.learns]
-    old = [
-        f"{one.address} ({one.version or 'unknown version'})" for one in voters if not one.confirms
+        denied = [node.denied for node in unreachable if node.denied[1]]
+    problems = list(_describe_auth_failures(denied, has_user))
+    voters = [node for node in statuses if not node.report.learns]
+    outdated_nodes = [
+        f"{node.address} ({node.version or 'unknown version'})"
+        for node in voters
+        if not node.confirms
     ]
-    if old and not confirmed:
-        least = ".".join(map(str, OLDEST))
-        found.append(
-            f"These nodes run an etcd version older than {least}: {', '.join(old)}. Older "
+    if outdated_nodes and not confirmed:
+        min_version = ".".join(map(str, OLDEST))
+        problems.append(
+            f"These nodes run an etcd version older than {min_version}: {', '.join(outdated_nodes)}. Older "
             "versions cannot confirm the member list with a quorum. First upgrade the cluster to "
-            f"{least} or later, one node at a time, following etcd's documentation."
+            f"{min_version} or later, one node at a time, following etcd's documentation."
         )
     if not statuses:
-        found += tls_troubles(unreachable)
-        for sign, why in _NEED_GRPC.items():
-            if any(sign in one.why for one in unreachable):
-                found.append(f"{why} Set raft.grpc = true, and redeploy the stacks.")
-    return tuple(found)
+        problems += tls_troubles(unreachable)
+        for error_text, explanation in _ERRORS_REQUIRING_GRPC.items():
+            if any(error_text in node.why for node in unreachable):
+                problems.append(f"{explanation} Set raft.grpc = true, and redeploy the stacks.")
+    return tuple(problems)
 
 
-def _refusals(denied: Sequence[tuple[str, str]], has_user: bool) -> Iterator[str]:
-    """Yield a sentence for each refusal of our user. ``denied``: address and error text."""
+def _describe_auth_failures(denied: Sequence[tuple[str, str]], has_user: bool) -> Iterator[str]:
+    """Yield a message for each distinct error in ``denied``, a list of (address, error) pairs."""
     for text in dict.fromkeys(error for _, error in denied):
-        who = ", ".join(address for address, error in denied if error == text)
+        addresses = ", ".join(address for address, error in denied if error == text)
         if not has_user:
             yield (
-                f"etcd authentication is enabled on {who}, so membership changes require "
+                f"etcd authentication is enabled on {addresses}, so membership changes require "
                 f"credentials ({text!r}). Set raft.secret to a secret that contains the username "
                 "and password of a user with the root role."
             )
         else:
             yield (
-                f"{who} rejected the credentials in raft.secret: {text!r}. Check the secret's "
+                f"{addresses} rejected the credentials in raft.secret: {text!r}. Check the secret's "
                 "username and password, and grant the user the root role (etcdctl user grant-role "
                 "NAME root)."
             )

@@ -13,7 +13,7 @@ from quorumshift.servers.restore import FILE, Target
 _NAME, _CLUSTER, _URLS = "name", "initial-cluster", "initial-advertise-peer-urls"
 _IDENTITY = (_NAME, _CLUSTER, _URLS)
 _TOKEN, _DATA, _WAL = "initial-cluster-token", "data-dir", "wal-dir"
-_CLIENTS = ManualStep(
+_RESTART_CLIENTS = ManualStep(
     "Restart any clients that watch or cache keys, because etcd is now at an earlier revision."
 )
 # The restore compares a member's advertised URLs with its entries in --initial-cluster. Since 3.5.6
@@ -28,80 +28,88 @@ _CHECK_TOOL = ManualStep(
 
 
 def steps(target: Target) -> list[ManualStep]:
-    """Each member gets a new data directory while none runs."""
+    """List the manual steps that restore the cluster.
+
+    With managed membership, one node is restored and the others join it. With static membership,
+    all nodes are stopped, and each gets a new data directory.
+    """
     if not target.containers:
         text = (
             "In one new task, download the snapshot and run this command, then start etcd as the "
             "only member. The other tasks will join it."
         )
-        return [ManualStep(text, _commands({}, target.stamp)), _CLIENTS]
-    on_volumes = (
+        return [ManualStep(text, _build_restore_commands({}, target.stamp)), _RESTART_CLIENTS]
+    restore_steps = (
         ManualStep(
             f"Mount the volume for {service} at the same path as in its task, then run this as "
             f"root in the directory that contains {FILE}. The command moves the old data aside. "
             "Continue only if it succeeds.",
-            _commands(container, target.stamp),
+            _build_restore_commands(container, target.stamp),
         )
         for service, container in target.containers.items()
     )
-    return [_CHECK_TOOL, target.stop, *on_volumes, target.start, _CLIENTS]
+    return [_CHECK_TOOL, target.stop, *restore_steps, target.start, _RESTART_CLIENTS]
 
 
-def _commands(container: Mapping[str, Any], stamp: str) -> tuple[str, ...]:
+def _build_restore_commands(container: Mapping[str, Any], stamp: str) -> tuple[str, ...]:
     """Return one chain of commands, which moves nothing unless the restore has worked. The data
     directory itself stays, because it may be the mount point."""
-    given = _options(container)
-    if urls := _listed_urls(given):
-        given[_URLS] = urls
-    data = _word(_DATA, given)
-    new = f"{data}/restored-{stamp}"
-    flags = (*_IDENTITY, *([_TOKEN] if _TOKEN in given else []))
+    options = _options(container)
+    if urls := _find_own_peer_urls(options):
+        options[_URLS] = urls
+    data_dir = _format_shell_value(_DATA, options)
+    restored_dir = f"{data_dir}/restored-{stamp}"
+    flags = (*_IDENTITY, *([_TOKEN] if _TOKEN in options else []))
     lines = [
-        f"mkdir -p {data}/member &&",
-        f"etcdutl snapshot restore {FILE} --data-dir {new} \\",
-        *(f"  --{flag} {_word(flag, given)} \\" for flag in flags[:-1]),
-        f"  --{flags[-1]} {_word(flags[-1], given)} &&",
-        f"chown -R --reference={data} {new} &&",
+        f"mkdir -p {data_dir}/member &&",
+        f"etcdutl snapshot restore {FILE} --data-dir {restored_dir} \\",
+        *(f"  --{flag} {_format_shell_value(flag, options)} \\" for flag in flags[:-1]),
+        f"  --{flags[-1]} {_format_shell_value(flags[-1], options)} &&",
+        f"chown -R --reference={data_dir} {restored_dir} &&",
     ]
-    if _WAL in given:
-        wal = _word(_WAL, given)
+    if _WAL in options:
+        wal = _format_shell_value(_WAL, options)
         lines.append(f"mkdir -p {wal} && mv {wal} {wal}-before-{stamp} &&")
-        lines.append(f"mv {new}/member/wal {wal} &&")
-    lines.append(f"mv {data}/member {data}/before-{stamp} &&")
-    return (*lines, f"mv {new}/member {data}/member && rmdir {new}")
+        lines.append(f"mv {restored_dir}/member/wal {wal} &&")
+    lines.append(f"mv {data_dir}/member {data_dir}/before-{stamp} &&")
+    return (*lines, f"mv {restored_dir}/member {data_dir}/member && rmdir {restored_dir}")
 
 
 def _options(container: Mapping[str, Any]) -> dict[str, str]:
-    """Return the options that the container sets, by flags or variables. A secret's is empty."""
+    """Return the restore-related etcd options that the container sets through flags or variables.
+    An option that comes from a secret has an empty value."""
     entries = (*container.get("environment", ()), *container.get("secrets", ()))
     variables = {entry["name"]: entry.get("value", "") for entry in entries}
-    line = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
+    command_line = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
     options = {}
     for option in (*_IDENTITY, _TOKEN, _DATA, _WAL):
-        if flag := re.search(rf"(?<!\S)--?{option}[=\s]+([^\s;]+)", line):
+        if flag := re.search(rf"(?<!\S)--?{option}[=\s]+([^\s;]+)", command_line):
             options[option] = flag[1].strip("'\"")
-        elif _variable(option) in variables:
-            options[option] = variables[_variable(option)]
+        elif _to_variable_name(option) in variables:
+            options[option] = variables[_to_variable_name(option)]
     return options
 
 
-def _listed_urls(given: Mapping[str, str]) -> str:
-    """Return the member's URLs as the initial cluster spells them, so that no name is resolved.
-    The task may advertise its address instead. Empty: they are not known."""
-    entries = (entry.partition("=") for entry in given.get(_CLUSTER, "").split(","))
-    return ",".join(url for name, _, url in entries if name == given.get(_NAME))
+def _find_own_peer_urls(options: Mapping[str, str]) -> str:
+    """Return the member's URLs from ``--initial-cluster``, or an empty string if they're unknown.
+
+    The task may advertise its IP address instead, but identical text saves etcdutl from resolving
+    names.
+    """
+    entries = (entry.partition("=") for entry in options.get(_CLUSTER, "").split(","))
+    return ",".join(url for name, _, url in entries if name == options.get(_NAME))
 
 
-def _word(option: str, given: Mapping[str, str]) -> str:
-    """Return an option's value for a shell. If only the running task knows it, the shell takes it
-    from etcd's variable, and stops if that is not set."""
-    value = given.get(option, "").rstrip("/")
+def _format_shell_value(option: str, options: Mapping[str, str]) -> str:
+    """Quote an option's value for the shell. If only the running task knows the value, return a
+    reference to etcd's environment variable that aborts the command if the variable is unset."""
+    value = options.get(option, "").rstrip("/")
     is_relative = option in (_DATA, _WAL) and not value.startswith("/")
     if not value or is_relative or re.search("[$`]", value):
-        source = _variable(_CLUSTER) if option == _URLS else "the task"
-        return f'"${{{_variable(option)}:?set this to match {source}}}"'
+        source = _to_variable_name(_CLUSTER) if option == _URLS else "the task"
+        return f'"${{{_to_variable_name(option)}:?set this to match {source}}}"'
     return shlex.quote(value)
 
 
-def _variable(option: str) -> str:
+def _to_variable_name(option: str) -> str:
     return f"ETCD_{option.upper().replace('-', '_')}"

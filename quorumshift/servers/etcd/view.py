@@ -2,7 +2,7 @@
 
 In protobuf's JSON mapping, ids and indexes are decimal strings, and a field with its default value
 is left out: no ``leader`` means that there is none, no ``isLearner`` means a voter. Anything that
-does not fit raises ``ValueError``: then something else than etcd has answered.
+does not fit raises ``ValueError``: the response didn't come from etcd.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ Peers = Mapping[tuple[str, int | None], str]
 """Host and port of a peer URL → the address of that node, with its port for clients."""
 OLDEST = (3, 5)
 """The first version that confirms a member list by a quorum: ``linearizable`` is new in it."""
-_REPLICA = "read-replica"
-"""In the name of a learner that is kept on purpose. etcd's members have no other label."""
+_REPLICA_NAME_MARKER = "read-replica"
+"""Marks a permanent learner when it appears in the name, since etcd members have no other label."""
 _NO_LEADER = "etcdserver: no leader"
 _ALARM = re.compile(r"(?:memberID:(\d+) +)?alarm:(\w+)")
-"""The protobuf library of 3.7 writes one space or two, by a hash of the binary. The id 0 is left
-out: the alarm then is the whole cluster's."""
-_NO_ROOM = "has a NOSPACE alarm because its database exceeds --quota-backend-bytes"
+"""Captures an alarm's member ID and type. etcd 3.7's protobuf library writes one space or two,
+depending on a hash of the binary. A cluster-wide alarm has the ID 0, which is omitted."""
+_NO_SPACE_REASON = "has a NOSPACE alarm because its database exceeds --quota-backend-bytes"
 # Do not reword: the guard stores this in `earlier_alarms`, so new text would look like a new alarm.
 _REMEDIES = {
     "NOSPACE": "its space is used up; compact and defragment, then `etcdctl alarm disarm`",
@@ -37,11 +37,10 @@ _REMEDIES = {
 
 @dataclass(frozen=True, slots=True)
 class EtcdStatus(NodeStatus):
-    """One etcd node's own status.
+    """One etcd node's status, including its etcd version.
 
-    ``version``: of etcd.
-    ``refusal``: its refusal of our user, or of a request without one; empty: none; ``None``:
-    it did not respond.
+    ``refusal``: the error with which the node rejected our user, or an anonymous request. It's
+    empty if the node accepted the request, and ``None`` if it didn't respond.
     """
 
     version: str = ""
@@ -55,9 +54,9 @@ class EtcdStatus(NodeStatus):
 
 
 def release(version: str) -> tuple[int, ...]:
-    """Return ``(3, 5, 10)`` for ``3.5.10``; empty if the text is no version."""
-    found = re.match(r"(\d+)\.(\d+)\.(\d+)", version)
-    return tuple(map(int, found.groups())) if found else ()
+    """Parse ``3.5.10`` as ``(3, 5, 10)``. Return an empty tuple if the text isn't a version."""
+    match = re.match(r"(\d+)\.(\d+)\.(\d+)", version)
+    return tuple(map(int, match.groups())) if match else ()
 
 
 def read_status(
@@ -67,60 +66,61 @@ def read_status(
     *,
     refusal: str | None = "",
 ) -> EtcdStatus:
-    """Read a status. Its ``raftIndex`` is the last index that the node knows to be committed, not
-    the end of its log; its ``raftTerm`` is the term of the last entry that it has applied."""
+    """Parse a status response. ``raftIndex`` is the last index that the node knows to be committed,
+    not the end of its log. ``raftTerm`` is the term of the last entry that it has applied."""
     header = status.get("header")
     if not isinstance(header, dict) or not number(header.get("member_id")):
         raise ValueError("the response is not a valid etcd status")
     leader = number(status.get("leader"))
-    own = str(number(header["member_id"]))
+    own_id = str(number(header["member_id"]))
     report = MemberStatus(
-        raft_id=own,
+        raft_id=own_id,
         term=number(status.get("raftTerm")),
         leader=str(leader) if leader else None,
         last_index=number(status.get("raftIndex")),
         applied_index=number(status.get("raftAppliedIndex")),
         voters=None if members is None else voters_of(members),
-        alarms=_alarms(status.get("errors")),
+        alarms=_describe_alarms(status.get("errors")),
         learns=bool(status.get("isLearner")),
-        damaged=_named(status.get("errors"), "CORRUPT"),
-        no_space_reason=_NO_ROOM if own in _named(status.get("errors"), "NOSPACE") else "",
+        damaged=_list_member_ids_with_alarm(status.get("errors"), "CORRUPT"),
+        no_space_reason=_NO_SPACE_REASON
+        if own_id in _list_member_ids_with_alarm(status.get("errors"), "NOSPACE")
+        else "",
         cluster=str(number(header.get("cluster_id"))),
     )
     version = str(status.get("version") or "")[:LONGEST_TEXT]
     return EtcdStatus(address, report.cluster, report, members, version, refusal)
 
 
-def _alarms(errors: Any) -> tuple[str, ...]:
-    """The errors in a status, without a missing leader, which is reported elsewhere."""
+def _describe_alarms(errors: Any) -> tuple[str, ...]:
+    """Describe each alarm or error in a status, except "no leader", which is reported elsewhere."""
     if errors is None:
         return ()
     if not isinstance(errors, list):
         raise ValueError("the errors field in the status is not a list")
-    found = []
+    descriptions = []
     for text in (str(error)[:LONGEST_TEXT] for error in errors):
         if alarm := _ALARM.match(text):
             remedy = _REMEDIES.get(alarm[2], "read that node's log")
-            found.append(f"alarm {alarm[2]} of member {alarm[1] or 0} ({remedy})")
+            descriptions.append(f"alarm {alarm[2]} of member {alarm[1] or 0} ({remedy})")
         elif text.strip() != _NO_LEADER:
-            found.append(f"{text!r}")
-    return tuple(sorted(found))
+            descriptions.append(f"{text!r}")
+    return tuple(sorted(descriptions))
 
 
-def _named(errors: Any, alarm: str) -> tuple[str, ...]:
-    """The ids of the members that have this alarm."""
-    found = (_ALARM.match(str(error)) for error in errors or ())
-    return tuple(sorted(one[1] or "0" for one in found if one and one[2] == alarm))
+def _list_member_ids_with_alarm(errors: Any, alarm: str) -> tuple[str, ...]:
+    matches = (_ALARM.match(str(error)) for error in errors or ())
+    return tuple(sorted(match[1] or "0" for match in matches if match and match[2] == alarm))
 
 
 def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[RaftMember, ...]:
-    """Read a member list. The addresses are from the peer URLs, because a member that has not
-    started has no name and no client URL. ``peers``: the nodes that go by another address."""
-    listed = body.get("members")
-    if not isinstance(listed, list) or not listed:
+    """Parse a member list. Addresses come from the peer URLs, because a member that hasn't started
+    has no name or client URL. ``peers`` overrides the address for specific peer URLs."""
+    entries = body.get("members")
+    if not isinstance(entries, list) or not entries:
         raise ValueError("the response contains no member list")
     members = []
-    for entry in listed:
+    for entry in entries:
         urls = entry.get("peerURLs") if isinstance(entry, dict) else None
         url = urlsplit(str(urls[0]) if isinstance(urls, list) and urls else "")
         host = url.hostname
@@ -128,7 +128,7 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
         if not host or not raft_id:
             raise ValueError("a member has no ID or peer URL")
         role = RaftRole.LEARNER if entry.get("isLearner") else RaftRole.VOTER
-        replica = role is RaftRole.LEARNER and _REPLICA in str(entry.get("name"))
+        replica = role is RaftRole.LEARNER and _REPLICA_NAME_MARKER in str(entry.get("name"))
         address = ip_address(host) or host
         if peers:
             peer = (LOCALHOST if host == "localhost" else address, url.port)
@@ -138,14 +138,14 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
 
 
 def peer_scheme(body: Mapping[str, Any]) -> str:
-    """``http`` or ``https``: how the members of this list reach each other. Raises
-    ``ValueError``."""
+    """Return ``http`` or ``https``, from the first member's peer URL. Raises ``ValueError`` if the
+    member list is invalid."""
     read_members(body)
     return "https" if body["members"][0]["peerURLs"][0].startswith("https:") else "http"
 
 
 def number(value: Any) -> int:
-    """A 64-bit number in protobuf's JSON: a decimal string, or nothing for 0."""
+    """Parse a 64-bit integer from protobuf's JSON, which uses a decimal string and omits 0."""
     if value is None:
         return 0
     if isinstance(value, int | str):

@@ -41,6 +41,8 @@ class Http(ServerKind):
     )
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        """Return a client for our standard HTTP contract, or for the API that ``[raft.http]``
+        maps."""
         from quorumshift.servers.http.control import HttpRaft
 
         capabilities = self.capabilities(settings.raft_without)
@@ -60,17 +62,24 @@ class Http(ServerKind):
     def raft_check(
         self, options: Namespace, nodes: Nodes, access: Access
     ) -> tuple[CheckedRaft, NodeApi]:
+        """Build the client for ``raft check``, using the ``[raft.http]`` table in ``--api`` if
+        given.
+
+        Raises ``InvalidRequest`` if nodes share an IP address (which is when their addresses
+        include a port), and a change that identifies a node by address could therefore hit the
+        wrong one.
+        """
         from quorumshift.adapters.connection import has_port
         from quorumshift.config.reading import load_raft
         from quorumshift.servers.http.config import PAGE, AdminApi
         from quorumshift.servers.http.control import HttpRaft
         from quorumshift.servers.http.mapped import MappedRaft
 
-        own = "its own IP address, such as 127.0.0.4"
+        own_address_advice = "its own IP address, such as 127.0.0.4"
         if has_port(nodes.spare):
             raise InvalidRequest(
                 f"--spare {options.spare} has the same IP address as a member, but new members "
-                f"are added by IP address only. Give the spare node {own}"
+                f"are added by IP address only. Give the spare node {own_address_advice}"
             )
         if not options.api:
             capabilities = self.capabilities(options.without)
@@ -78,12 +87,12 @@ class Http(ServerKind):
         raft = load_raft(options.api)
         if not raft.http:
             raise InvalidRequest(f"--api requires a file with a [raft.http] table. See {PAGE}")
-        calls = (raft.http.get(change, "") for change in ("promote", "remove", "transfer"))
-        by_address = any("{address}" in call for call in calls)
+        templates = (raft.http.get(change, "") for change in ("promote", "remove", "transfer"))
+        by_address = any("{address}" in template for template in templates)
         if options.change and by_address and any(map(has_port, nodes.addresses)):
             raise InvalidRequest(
                 "cannot use --change, because [raft.http] identifies members by {address}. Give "
-                f"each node {own}, and use the same port for all nodes"
+                f"each node {own_address_advice}, and use the same port for all nodes"
             )
         api = AdminApi(raft.http, (*raft.without, *options.without))
         remedy = (

@@ -24,13 +24,22 @@ if TYPE_CHECKING:
     from quorumshift.config.schema import ConfigSource
 
 PAGE = "docs/servers/your-own-raft.md"
-_OF_ONE_MOMENT = ("id", "term", "leader", "last_index", "applied_index", "members", "committed")
-FACTS = (*_OF_ONE_MOMENT, "cluster")
-"""What a node reports."""
-_OF_A_MEMBER = ("member_id", "member_address", "member_votes")
-_CHANGES = ("admit", "promote", "remove", "transfer")
-_TO_READ = ("status", "leader", "last_index", "applied_index", "members", *_OF_A_MEMBER)
-_TO_HAND_OVER = {
+_ATOMIC_STATUS_KEYS = (
+    "id",
+    "term",
+    "leader",
+    "last_index",
+    "applied_index",
+    "members",
+    "committed",
+)
+"""The values that must come from a single response, so that they're consistent."""
+FACTS = (*_ATOMIC_STATUS_KEYS, "cluster")
+"""The keys that point to a value that each node reports."""
+_MEMBER_KEYS = ("member_id", "member_address", "member_votes")
+_CHANGE_KEYS = ("admit", "promote", "remove", "transfer")
+_REQUIRED_KEYS = ("status", "leader", "last_index", "applied_index", "members", *_MEMBER_KEYS)
+_HANDOVER_KEYS = {
     "id": "a new task that reuses a lost voter's address would be mistaken for that voter",
     "cluster": "a task that formed a separate cluster would be mistaken for a member",
     "term": "a leader change cannot be detected",
@@ -41,42 +50,43 @@ _TO_HAND_OVER = {
     "transfer": "leadership cannot be transferred to a new voter",
 }
 """Key → what would go wrong without it."""
-_CALL_OF = {LEARNERS: "promote", TRANSFER: "transfer"}
+_KEY_BY_CAPABILITY = {LEARNERS: "promote", TRANSFER: "transfer"}
 _FORMS = {
     "status": (PATH, 'a path, such as "/status"'),
     **dict.fromkeys(
         FACTS, (f"({PATH})?{POINTER}", 'a JSON pointer, such as "#/raft/term" or "/nodes#/list"')
     ),
     **dict.fromkeys(
-        _OF_A_MEMBER, (POINTER, 'a JSON pointer within a member entry, such as "#/id"')
+        _MEMBER_KEYS, (POINTER, 'a JSON pointer within a member entry, such as "#/id"')
     ),
-    **dict.fromkeys(_CHANGES, (CHANGE, 'a request, such as \'POST /promote {"id": "{id}"}\'')),
+    **dict.fromkeys(_CHANGE_KEYS, (CHANGE, 'a request, such as \'POST /promote {"id": "{id}"}\'')),
     "never": (r"[45]\d\d( [45]\d\d)*", 'HTTP status codes, such as "400 409"'),
 }
 
 
 @dataclass(frozen=True, slots=True)
 class AdminApi:
-    """The table ``[raft.http]``. The other methods require that it has no :meth:`mistakes`."""
+    """The ``[raft.http]`` table. Other methods assume that :meth:`find_errors` finds nothing."""
 
     table: Mapping[str, str]
     without: tuple[str, ...] = ()
-    """What the Raft lacks (``raft.without``): its call is not needed."""
+    """The capabilities that the server lacks (``raft.without``), whose requests aren't needed."""
     static: bool = False
     """The members are never changed (``cluster.membership``)."""
 
     def mistakes(self) -> Iterator[tuple[str, str]]:
-        """Yield each key that is missing or malformed, and the rest of a sentence about it."""
+        """Yield each unknown, missing or malformed key, with a message that follows the key's
+        name."""
         for name in sorted(self.table.keys() - _FORMS.keys()):
             yield name, f"is not a valid key. Valid keys: {'|'.join(_FORMS)}"
-        for name, (pattern, form) in _FORMS.items():
+        for name, (pattern, expected_form) in _FORMS.items():
             text = self.table.get(name)
             if text is None:
-                if name in _TO_READ:
-                    yield name, f"is missing. Set it to {form}"
+                if name in _REQUIRED_KEYS:
+                    yield name, f"is missing. Set it to {expected_form}"
             elif not re.fullmatch(pattern, PLACEHOLDER.sub("1", text)):
-                yield name, f"must be {form}"
-            elif name in _CHANGES:
+                yield name, f"must be {expected_form}"
+            elif name in _CHANGE_KEYS:
                 if not PLACEHOLDER.search(text):
                     yield name, "must identify the node with {id} or {address}"
                 try:
@@ -85,83 +95,89 @@ class AdminApi:
                     yield name, "has a request body that is not valid JSON"
 
     def gaps(self) -> tuple[str, ...]:
-        """Return the reasons why a handover through this API is unsafe; empty: it is safe. A
-        member list that never changes is committed, and is the same at any two moments."""
+        """Return the reasons why a handover through this API is unsafe, if any.
+
+        Static membership has none: a list that never changes is always committed and consistent.
+        """
         if self.static:
             return ()
-        covered = {*self.table, *(_CALL_OF[one] for one in self.without)}
-        found = [
-            f"without `{key}`, {why}" for key, why in _TO_HAND_OVER.items() if key not in covered
+        covered = {*self.table, *(_KEY_BY_CAPABILITY[capability] for capability in self.without)}
+        risks = [
+            f"without `{key}`, {risk}" for key, risk in _HANDOVER_KEYS.items() if key not in covered
         ]
-        if apart := [
+        if separate_keys := [
             f"`{key}`"
-            for key in _OF_ONE_MOMENT
+            for key in _ATOMIC_STATUS_KEYS
             if key in self.table and self.path(key) != self.table["status"]
         ]:
-            found.append(
-                f"{and_list(apart)} must be in the `status` response, because separate responses "
+            risks.append(
+                f"{and_list(separate_keys)} must be in the `status` response, because separate responses "
                 "could come from different times or nodes"
             )
-        return tuple(found)
+        return tuple(risks)
 
-    def path(self, fact: str) -> str:
-        """Return the path at which a node reports this fact."""
-        return self.table[fact].partition("#")[0] or self.table["status"]
+    def path(self, key: str) -> str:
+        """Return the URL path that serves a key's value, which defaults to the ``status`` path."""
+        return self.table[key].partition("#")[0] or self.table["status"]
 
-    def pick(self, name: str, answer: Any) -> Any:
-        """Return what this key's pointer (RFC 6901) points at. Raises ``ValueError``."""
-        return pick(f"raft.http.{name}", self.table[name], answer)
+    def pick(self, name: str, document: Any) -> Any:
+        """Return the value that the JSON pointer in the key ``name`` selects. Raises
+        ``ValueError``."""
+        return pick(f"raft.http.{name}", self.table[name], document)
 
     def request(self, change: str, raft_id: str, address: str) -> tuple[str, str, dict[str, Any]]:
         """Return method, path and body of a membership change. Raises ``ValueError``."""
         return request_of(self.table[change], {"id": raft_id, "address": address})
 
     def means_never(self, status: int) -> bool:
-        """Whether a change that is answered with this HTTP status need not be tried again."""
+        """Whether ``raft.http.never`` lists this HTTP status, so that a retry is pointless."""
         return str(status) in self.table.get("never", "").split()
 
 
-def _check_readable(raft: Raft, origin: ConfigSource) -> None:
+def _validate_syntax(raft: Raft, source: ConfigSource) -> None:
     if raft.http:
         for name, problem in AdminApi(raft.http).mistakes():
-            origin.refuse(f"raft.http.{name}", f"{problem} ({PAGE})")
+            source.refuse(f"raft.http.{name}", f"{problem} ({PAGE})")
 
 
-def _check(configuration: Configuration, origin: ConfigSource) -> None:
+def _validate_handover(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject an unsafe API mapping, or too few voters for a server that lacks a capability."""
     raft = configuration.raft
     if raft.http:
-        _check_admin_api(configuration, origin)
+        _check_admin_api(configuration, source)
     # Without a spare vote, every deployment would move all users to green and then roll back.
-    count = configuration.service.desired_count
-    voters, least = raft.policy.wanted_voters(count) or count, 2 * raft.tolerance + 2
-    if raft.without and voters < least and configuration.membership != STATIC:
-        origin.refuse(
+    task_count = configuration.service.desired_count
+    voters, min_voters = raft.policy.wanted_voters(task_count) or task_count, 2 * raft.tolerance + 2
+    if raft.without and voters < min_voters and configuration.membership != STATIC:
+        source.refuse(
             "raft.without",
-            f"requires at least {least} voters for a tolerance of {raft.tolerance} (got "
+            f"requires at least {min_voters} voters for a tolerance of {raft.tolerance} (got "
             f"{voters}), because one voter is temporarily unavailable during a handover. Raise "
             "service.desired_count",
         )
 
 
-def _check_admin_api(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_admin_api(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject a ``[raft.http]`` table that's unsafe for a handover, omits ``transfer`` without
+    declaring so, or doesn't fit in Lambda's environment variables."""
     raft = configuration.raft
-    if gaps := AdminApi(raft.http, raft.without, configuration.membership == STATIC).gaps():
-        origin.refuse(
+    if risks := AdminApi(raft.http, raft.without, configuration.membership == STATIC).gaps():
+        source.refuse(
             "raft.http",
-            f"does not support a safe handover: {'; '.join(gaps)}. See {PAGE} to fix this. The "
+            f"does not support a safe handover: {'; '.join(risks)}. See {PAGE} to fix this. The "
             f"current mapping requires {STATIC_NEEDS}",
         )
     if "transfer" not in raft.http and TRANSFER not in raft.without:
-        origin.refuse(
+        source.refuse(
             "raft.http.transfer",
             f'is missing. If the server cannot transfer leadership, add "{TRANSFER}" to '
             "raft.without. Restarting the leader will then trigger an election",
         )
-    room = MOST_CHARACTERS - sum(map(length_of, configuration.checks))
-    if (length := len(json.dumps(dict(raft.http)))) > room:
-        origin.refuse(
+    max_length = MOST_CHARACTERS - sum(map(length_of, configuration.checks))
+    if (length := len(json.dumps(dict(raft.http)))) > max_length:
+        source.refuse(
             "raft.http",
-            f"is too long ({length} characters, limit {room}). It shares Lambda's 4 KB "
+            f"is too long ({length} characters, limit {max_length}). It shares Lambda's 4 KB "
             "environment variable limit with [[checks]], so shorten one of them",
         )
 
@@ -172,6 +188,6 @@ KEYS = ConfigExtension(
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",
     },
-    check=_check,
-    check_readable=_check_readable,
+    check=_validate_handover,
+    check_readable=_validate_syntax,
 )

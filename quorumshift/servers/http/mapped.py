@@ -1,8 +1,12 @@
-"""A service that is asked through an admin API of its own, as ``[raft.http]`` maps it.
+"""A client for a service's existing admin API, as mapped by ``[raft.http]``.
 
-Its answers are translated into our HTTP contract, and confirmed in the same way. Such an API has
-promised nothing about changes: a repetition may do harm, and 200 may only mean *begun*. So a change
-is sent only if a confirmed view shows that it is due, and is made when the next view shows it.
+Responses are translated into our standard HTTP contract, and confirmed in the same way. Such an API
+guarantees nothing about changes: repeating one may do harm, and 200 may only mean *started*. So a
+change is sent only if a confirmed view shows that it's needed, and succeeds only if the next view
+shows its effect.
+
+A change's ``kind`` is ``admit``, ``promote``, ``remove`` or ``transfer``. Its ``target`` is an
+address for ``admit``, and a Raft ID otherwise.
 """
 
 from __future__ import annotations
@@ -39,7 +43,7 @@ _ROLES = {
     **dict.fromkeys(("true", "voter"), "voter"),
     **dict.fromkeys(("false", "learner", "nonvoter", "non-voter"), "learner"),
 }
-_WHAT = {
+_ACTION_TEMPLATES = {
     "admit": "add {} to the cluster",
     "promote": "promote member {}",
     "remove": "remove member {}",
@@ -48,19 +52,22 @@ _WHAT = {
 
 
 class MappedRaft(HttpRaft):
-    """Implements :class:`~quorumshift.ports.RaftControl`. Through an ``api`` that has gaps no
-    member list is ever confirmed, and so nothing is ever changed."""
+    """Implements :class:`~quorumshift.ports.RaftControl`. If ``api`` is unsafe for a handover, no
+    member list is ever confirmed, so nothing is ever changed."""
 
-    def __init__(self, api: AdminApi, port: int, access: Access | None = None, **more: Any) -> None:
-        super().__init__(port, access, **more)
+    def __init__(
+        self, api: AdminApi, port: int, access: Access | None = None, **options: Any
+    ) -> None:
+        super().__init__(port, access, **options)
         self._api = api
 
     def admit(self, address: str, via: Sequence[str]) -> None:
-        """Make the node at ``address`` a member. It must answer if the call needs its id."""
+        """Add the node at ``address``. If the request uses ``{id}``, the node must be reachable."""
         self._change("admit", address, via)
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
-        """Make a learner a voter. The planner has seen that it has the log."""
+        """Make a learner a voter. The planner has already checked that the learner has caught
+        up."""
         self._change("promote", raft_id, via)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
@@ -72,28 +79,32 @@ class MappedRaft(HttpRaft):
         self._change("transfer", raft_id, via)
 
     def _change(self, kind: str, whom: str, via: Sequence[str]) -> None:
-        what = _WHAT[kind].format(whom)
+        """Send a change to the leader unless it's already in effect, and verify the result.
+
+        Raises ``ChangeRefused`` if a retry can't help, and ``Transient`` if it might.
+        """
+        action = _ACTION_TEMPLATES[kind].format(whom)
         if self._api.static and kind != "transfer":
             raise ChangeRefused(
-                f"Cannot {what}: the member list is read-only with static membership"
+                f"Cannot {action}: the member list is read-only with static membership"
             )
         view = self.observe(via)
-        if _shows(view, kind, whom):
+        if _is_change_visible(view, kind, whom):
             return
         if kind not in self._api.table:
             raise ChangeRefused(
-                f"Cannot {what}: no request is configured for this change. Set raft.http.{kind}"
+                f"Cannot {action}: no request is configured for this change. Set raft.http.{kind}"
             )
         _, leader = find(leader_of(view), view)
         if view.membership is not MemberListSource.CONFIRMED or not leader:
-            asked = ", ".join(via) or "no nodes"
-            raise Transient(f"Cannot {what} (queried {asked}): {no_leader(view)} {LOOK_AGAIN}")
-        node = self._newcomer(whom) if kind == "admit" else self._member(kind, whom, view)
+            queried = ", ".join(via) or "no nodes"
+            raise Transient(f"Cannot {action} (queried {queried}): {no_leader(view)} {LOOK_AGAIN}")
+        id_and_address = self._newcomer(whom) if kind == "admit" else self._member(kind, whom, view)
         try:
-            method, path, body = self._api.request(kind, *node)
+            method, path, body = self._api.request(kind, *id_and_address)
         except ValueError:
             raise ChangeRefused(
-                f"Cannot {what}: inserting the member ID makes the request body invalid JSON. Put "
+                f"Cannot {action}: inserting the member ID makes the request body invalid JSON. Put "
                 f"{{id}} in quotes in raft.http.{kind}"
             ) from None
         try:
@@ -101,25 +112,26 @@ class MappedRaft(HttpRaft):
             status, outcome = response.status, f"{leader} returned {response} for {method} {path}"
         except (NotSent, NoReply) as error:
             status, outcome = 0, f"{leader}: {error}"
-        if _shows(self.observe([*via, leader]), kind, whom):
+        if _is_change_visible(self.observe([*via, leader]), kind, whom):
             return
         if status in STRANGERS:
-            raise ChangeRefused(f"Cannot {what}: {outcome}. {TOKEN}")
+            raise ChangeRefused(f"Cannot {action}: {outcome}. {TOKEN}")
         if status in UNKNOWN_CALLS:
-            raise ChangeRefused(f"Cannot {what}: {outcome}. Fix raft.http.{kind}")
+            raise ChangeRefused(f"Cannot {action}: {outcome}. Fix raft.http.{kind}")
         if self._api.means_never(status):
-            raise ChangeRefused(f"Cannot {what}: {outcome}. {READ_THE_LOG}")
+            raise ChangeRefused(f"Cannot {action}: {outcome}. {READ_THE_LOG}")
         raise Transient(
-            f"Cannot {what}: {outcome}, and the change is not visible in the cluster. {LOOK_AGAIN}"
+            f"Cannot {action}: {outcome}, and the change is not visible in the cluster. {LOOK_AGAIN}"
         )
 
     def _newcomer(self, address: str) -> tuple[str, str]:
-        """Id and address of a node that is no member. Raises ``Transient``."""
+        """Return the ID and address of a node to admit. The ID is fetched only if the request uses
+        it, and is otherwise empty. Raises ``Transient`` if the node doesn't report one."""
         if "{id}" not in self._api.table["admit"]:
             return "", address
         try:
             response = self._call("GET", address, self._api.path("id"), {}, self._timeout)
-            raft_id = _name(self._api.pick("id", response.body))
+            raft_id = _normalize_id(self._api.pick("id", response.body))
             if not (raft_id and isinstance(raft_id, str)):
                 raise ValueError("no ID assigned yet")
         except (NotSent, NoReply, ValueError) as error:
@@ -130,32 +142,36 @@ class MappedRaft(HttpRaft):
         return raft_id, address
 
     def _member(self, kind: str, raft_id: str, view: RaftView) -> tuple[str, str]:
-        """Id and address of a member. Raises what a node that keeps the contract would answer."""
-        what = _WHAT[kind].format(raft_id)
-        address = next((one.address for one in view.members if one.raft_id == raft_id), None)
+        """Check that the change is safe for this member, and return the member's ID and address.
+
+        A server that follows our contract makes these checks itself, but a mapped API may not.
+        """
+        action = _ACTION_TEMPLATES[kind].format(raft_id)
+        address = next(
+            (member.address for member in view.members if member.raft_id == raft_id), None
+        )
         if address is None:
-            raise ChangeRefused(f"Cannot {what}: member not found. {READ_THE_LOG}")
+            raise ChangeRefused(f"Cannot {action}: member not found. {READ_THE_LOG}")
         if kind == "remove":
-            refuse_if_leader(what, raft_id, view)
+            refuse_if_leader(action, raft_id, view)
         if kind == "transfer" and raft_id not in voters_of(view.members):
-            raise ChangeRefused(f"Cannot {what}: the member is not a voter. Promote it first")
-        shared = sum(one.address == address for one in view.members) > 1
-        if shared and "{id}" not in self._api.table[kind]:
+            raise ChangeRefused(f"Cannot {action}: the member is not a voter. Promote it first")
+        is_address_shared = sum(member.address == address for member in view.members) > 1
+        if is_address_shared and "{id}" not in self._api.table[kind]:
             raise ChangeRefused(
-                f"Cannot {what}: another member also has the address {address}. Use {{id}} in "
+                f"Cannot {action}: another member also has the address {address}. Use {{id}} in "
                 f"raft.http.{kind} to identify the member"
             )
-        if kind != "remove" and (why := self.why_unreachable(address)):
-            behind = (
-                f"Cannot {what}: could not verify that the member is in sync ({why}). {LOOK_AGAIN}"
-            )
-            raise Transient(stalls(what, why) if kind == "transfer" else behind)
+        if kind != "remove" and (reason := self.why_unreachable(address)):
+            sync_error = f"Cannot {action}: could not verify that the member is in sync ({reason}). {LOOK_AGAIN}"
+            raise Transient(stalls(action, reason) if kind == "transfer" else sync_error)
         return raft_id, address
 
     def _read(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
+        """Fetch each mapped path once, and assemble the node's status from the responses."""
         deadline, api = Deadline(seconds), self._api
-        paths = {fact: api.path(fact) for fact in FACTS if fact in api.table}
-        answers = {}
+        paths = {key: api.path(key) for key in FACTS if key in api.table}
+        body_by_path = {}
         for path in dict.fromkeys(paths.values()):
             response = self._call("GET", address, path, {}, deadline.remaining())
             if not response.ok:
@@ -163,86 +179,101 @@ class MappedRaft(HttpRaft):
                 return UnreachableReason(
                     f"{address} returned {response} for GET {path}", refused=refused
                 )
-            answers[path] = response.body
-        facts = {fact: api.pick(fact, answers[path]) for fact, path in paths.items()}
-        return read_status(address, as_agreed(api, address, facts))
+            body_by_path[path] = response.body
+        values = {key: api.pick(key, body_by_path[path]) for key, path in paths.items()}
+        return read_status(address, as_agreed(api, address, values))
 
 
-def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert a node's response to the contract's status. Raises ``ValueError``.
+def as_agreed(api: AdminApi, address: str, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert the values that a node reported to our contract's status. Raises ``ValueError``.
 
-    What the API does not send is made up, to be read only: the list then never counts as committed,
-    unless the membership is static.
+    Unmapped values get stand-ins, which are only good for display: the member list then never
+    counts as committed, unless the membership is static.
     """
-    if not isinstance(facts["members"], list):
+    if not isinstance(values["members"], list):
         raise ValueError("raft.http.members must point to a list")
     members = [
         {
-            "id": _name(api.pick("member_id", one)),
-            "address": _host(api.pick("member_address", one)),
-            "role": _role(votes),
+            "id": _normalize_id(api.pick("member_id", member)),
+            "address": _parse_host(api.pick("member_address", member)),
+            "role": _parse_role(votes),
         }
-        for one, votes in zip(facts["members"], _votes(api, facts["members"]), strict=True)
+        for member, votes in zip(
+            values["members"], _read_vote_flags(api, values["members"]), strict=True
+        )
     ]
 
-    def id_at(host: str) -> Any:
-        there = [one["id"] for one in members if one["address"] == host]
-        return there[0] if len(there) == 1 else None
+    def find_id_at(host: str) -> Any:
+        ids = [member["id"] for member in members if member["address"] == host]
+        return ids[0] if len(ids) == 1 else None
 
-    leader = _name(facts["leader"])
-    if leader not in [one["id"] for one in members]:
-        leader = (id_at(_host(leader)) or leader) if _number(facts["leader"]) else None
-    applied = _number(facts["applied_index"])
+    leader = _normalize_id(values["leader"])
+    if leader not in [member["id"] for member in members]:
+        # The API may identify the leader by address. 0, "0" or an empty value means no leader.
+        leader = (
+            (find_id_at(_parse_host(leader)) or leader)
+            if _normalize_number(values["leader"])
+            else None
+        )
+    applied = _normalize_number(values["applied_index"])
     return {
-        "id": _name(facts["id"]) if "id" in facts else id_at(_host(address)) or address,
-        "cluster": _name(facts.get("cluster", NOT_TOLD)),
-        "term": _number(facts.get("term", 0)),
+        "id": _normalize_id(values["id"])
+        if "id" in values
+        else find_id_at(_parse_host(address)) or address,
+        "cluster": _normalize_id(values.get("cluster", NOT_TOLD)),
+        "term": _normalize_number(values.get("term", 0)),
         "leader": leader,
-        "lastIndex": _number(facts["last_index"]),
+        "lastIndex": _normalize_number(values["last_index"]),
         "appliedIndex": applied,
         "members": members,
         "membersCommitted": not api.gaps()
-        and _committed(_number(facts.get("committed", True)), applied),
+        and _is_membership_committed(_normalize_number(values.get("committed", True)), applied),
     }
 
 
-def _committed(value: Any, applied: Any) -> bool:
-    """Whether the configuration is committed. ``value``: a boolean, or its index. hashicorp/raft
-    sends 0 for every configuration (``GetConfiguration().Index()``, seen with 1.1.2), so that
-    proves nothing."""
+def _is_membership_committed(value: Any, applied_index: Any) -> bool:
+    """Whether the member list is committed. ``value`` is a boolean, or the list's log index.
+
+    Index 0 is an error, because hashicorp/raft reports 0 for every configuration
+    (``GetConfiguration().Index()``, seen with 1.1.2).
+    """
     if isinstance(value, bool):
         return value
     if not (isinstance(value, int) and value > 0):
         raise ValueError("raft.http.committed must point to true, false or an index above 0")
-    return isinstance(applied, int) and value <= applied
+    return isinstance(applied_index, int) and value <= applied_index
 
 
-def _shows(view: RaftView, kind: str, whom: str) -> bool:
-    shown = {
-        "admit": whom in {one.address for one in view.members},
-        "promote": whom in voters_of(view.members),
-        "remove": whom not in {one.raft_id for one in view.members},
-        "transfer": whom == leader_of(view),
+def _is_change_visible(view: RaftView, kind: str, target: str) -> bool:
+    """Whether the view is confirmed by a quorum and shows the change's effect."""
+    visible_by_kind = {
+        "admit": target in {member.address for member in view.members},
+        "promote": target in voters_of(view.members),
+        "remove": target not in {member.raft_id for member in view.members},
+        "transfer": target == leader_of(view),
     }
-    return view.membership is MemberListSource.CONFIRMED and shown[kind]
+    return view.membership is MemberListSource.CONFIRMED and visible_by_kind[kind]
 
 
-def _votes(api: AdminApi, members: Sequence[Any]) -> list[Any]:
-    """What ``member_votes`` points at in each member. Go's ``omitempty`` and proto3 leave out
-    ``false``. But a wrong pointer finds nothing either, so another member must have ``true``."""
-    value, missing = [], None
-    for one in members:
+def _read_vote_flags(api: AdminApi, members: Sequence[Any]) -> list[Any]:
+    """Return each member's ``member_votes`` value, or ``False`` where the field is missing.
+
+    Go's ``omitempty`` and proto3 omit ``false``. But a wrong pointer also finds nothing, so a
+    missing field is an error unless another member has ``true``.
+    """
+    flags, lookup_error = [], None
+    for member in members:
         try:
-            value.append(api.pick("member_votes", one))
+            flags.append(api.pick("member_votes", member))
         except ValueError as error:
-            value.append(False)
-            missing = error
-    if missing and not any(one is True for one in value):
-        raise missing
-    return value
+            flags.append(False)
+            lookup_error = error
+    if lookup_error and not any(flag is True for flag in flags):
+        raise lookup_error
+    return flags
 
 
-def _role(value: Any) -> str:
+def _parse_role(value: Any) -> str:
     """Parse a role. An unknown one is an error: a voter must never be taken for a learner."""
     word = str(value).lower()
     if word not in _ROLES:
@@ -253,16 +284,19 @@ def _role(value: Any) -> str:
     return _ROLES[word]
 
 
-def _host(value: Any) -> str:
-    """The host of an address, which may have a scheme and a port."""
+def _parse_host(value: Any) -> str:
+    """Extract the host from an address that may include a scheme and a port."""
     text = str(value)
     host = ip_address(text) or urlsplit(text if "//" in text else f"//{text}").hostname or text
     return ip_address(host) or host
 
 
-def _name(value: Any) -> Any:
+def _normalize_id(value: Any) -> Any:
+    """Convert an integer ID to a string. Leave other values, including booleans, for later
+    validation."""
     return str(value) if type(value) is int else value
 
 
-def _number(value: Any) -> Any:
+def _normalize_number(value: Any) -> Any:
+    """Convert a string of digits to an integer. Leave other values for later validation."""
     return int(value) if isinstance(value, str) and re.fullmatch("[0-9]+", value) else value

@@ -18,8 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.servers.base import AwsClients
     from quorumshift.servers.snaketron.view import NodeRegistry
 
-_PACKAGE = Path(__file__).resolve().parents[3]
-"""Where a function's package was unpacked."""
+_LAMBDA_PACKAGE_DIR = Path(__file__).resolve().parents[3]
 
 
 class Snaketron(ServerKind):
@@ -36,8 +35,7 @@ class Snaketron(ServerKind):
     # Running
 
     # These are the capabilities of nodes with the extended contract (docs/servers/snaketron.md).
-    # A node
-    # that has only the first contract says so in its report (``Report.capabilities``).
+    # A node that only has the first contract reports that in ``MemberStatus.capabilities``.
     full_capabilities = Capabilities(
         name=name,
         learners_at_a_time=1,
@@ -60,7 +58,8 @@ class Snaketron(ServerKind):
         return SnaketronRaft(port=settings.raft_port, registry=self.node_registry(settings, aws))
 
     def node_registry(self, settings: Settings, aws: AwsClients) -> NodeRegistry | None:
-        """Return the table in which the nodes register; ``None`` if each reports its own id."""
+        """Return a reader for the PostgreSQL table in which the nodes register their IDs, or
+        ``None`` if discovery doesn't use the database."""
         if settings.discovery != FROM_DATABASE:
             return None
         from quorumshift.servers.snaketron.postgres import DatabaseSecret
@@ -71,7 +70,7 @@ class Snaketron(ServerKind):
             region=settings.database_region,
             port=settings.raft_port,
             tls=settings.database_tls,
-            ca_file=_PACKAGE / settings.database_ca if settings.database_ca else None,
+            ca_file=_LAMBDA_PACKAGE_DIR / settings.database_ca if settings.database_ca else None,
         )
 
     # Provisioning

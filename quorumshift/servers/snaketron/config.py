@@ -15,23 +15,25 @@ if TYPE_CHECKING:
     from quorumshift.config.schema import ConfigSource
 
 
-def _check(configuration: Configuration, origin: ConfigSource) -> None:
+def _validate_database_settings(configuration: Configuration, source: ConfigSource) -> None:
+    """Require the database settings that PostgreSQL discovery needs, and reject ``reader_secret``
+    with any other kind of discovery."""
     database = configuration.database
     if configuration.discovery.kind != FROM_DATABASE:
         if database.reader_secret:
-            origin.refuse(
+            source.refuse(
                 "database.reader_secret",
                 'requires discovery.kind = "postgres". Otherwise, the Lambda functions do not use '
                 "a database",
             )
     elif not database.secret:
-        origin.refuse(
+        source.refuse(
             "database.secret",
             'is required when discovery.kind is "postgres". Set it to the secret with the '
             'database\'s connection details, or set discovery.kind = "ecs"',
         )
     elif not database.region:
-        origin.refuse(
+        source.refuse(
             "database.region",
             'is required when discovery.kind is "postgres". Set it to the value that the nodes '
             "write to the region column of the servers table",
@@ -43,5 +45,5 @@ KEYS = ConfigExtension(
         "discovery.kind": '"postgres" discovery reads SnakeTron\'s servers table',
         "database.reader_secret": "the Lambda functions only read a database for SnakeTron",
     },
-    check=_check,
+    check=_validate_database_settings,
 )

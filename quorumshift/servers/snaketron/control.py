@@ -1,9 +1,11 @@
-"""Observes and changes a SnakeTron cluster over gRPC (``docs/servers/snaketron.md`` has the
-contract).
+"""Observes and changes a SnakeTron cluster over gRPC.
 
-Only the leader makes changes. A change goes to one node after another until one gives a definite
-answer, and last to the leader that they name. After a lost reply or an unknown reason, the cluster
-is observed before anything is raised. If the leader's version lacks a call, the error names it.
+Nodes implement either the *first contract*, which can't remove members or transfer leadership, or
+the *extension*, which can (``docs/servers/snaketron.md``).
+
+Only the leader makes changes. A change is sent to each node in turn until one confirms or rejects
+it, and finally to the leader that the nodes report. After a lost reply or an unrecognized
+rejection, the cluster is observed before any error is raised.
 """
 
 from __future__ import annotations
@@ -31,8 +33,7 @@ from quorumshift.servers.snaketron.relay import Call, ChangeReply
 from quorumshift.servers.snaketron.view import NodeRegistry, NodeStatus, SnaketronNodes, declined
 from quorumshift.servers.statuses import find, leader_of, voters_of
 
-_LOOK_EVERY = 0.05
-"""Seconds between two checks whether leadership has moved."""
+_LEADER_POLL_SECONDS = 0.05
 
 # The reasons in a node's reply. The first contract has one fixed reason, `Not the leader`; after
 # any other, its nodes retry the change themselves. The extension adds the few that we must tell
@@ -47,23 +48,23 @@ NO_SUCH_MEMBER = "No such member"
 TOO_MANY_LEARNERS = "Too many learners"
 ONLY_A_VOTER = "Only a voter can lead"
 
-_NO = {
+_PERMANENT_ERROR_ADVICE = {
     NO_SUCH_MEMBER: "The member list has changed. Check it before trying again",
     TOO_MANY_LEARNERS: "Promote or remove the existing learner first",
     ONLY_A_VOTER: "Promote the node first",
 }
-_WAIT = f"{LOOK_AGAIN}. If this persists, check that node's log"
+_WAIT_ADVICE = f"{LOOK_AGAIN}. If this persists, check that node's log"
 
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """One change of the cluster.
+    """A request that changes the cluster's members or leader.
 
-    ``what``: the change, as a verb.
-    ``call``: the request.
-    ``done``: whether a view shows the change.
-    ``already``: the reason that means that it was made before.
-    ``repeat``: the nodes repeat it themselves, whatever the reason for a refusal.
+    ``what``: a verb phrase for error messages, such as "promote node 3".
+    ``done``: tests whether a view of the cluster shows that the change was made.
+    ``already``: the rejection text that means that the change had already been made.
+    ``repeat``: SnakeTron's own nodes retry this change after any rejection, so an unrecognized
+    rejection counts as temporary.
     """
 
     what: str
@@ -74,13 +75,13 @@ class _Change:
 
 
 @dataclass(slots=True)
-class _Tries:
-    """What came of the requests for one change.
+class _Attempts:
+    """The results of the requests sent so far for one change.
 
-    ``seen``: the responses, for the error message.
-    ``unclear``: the change may have been made although no node confirmed it.
-    ``elsewhere``: a node replied that it does not lead.
-    ``lacking``: addresses of the nodes that do not know the call.
+    ``failures``: each failed request, described for the error message.
+    ``may_have_applied``: the change may have been made, although no node confirmed it.
+    ``reached_follower``: a node replied that it isn't the leader.
+    ``unimplemented_at``: the addresses of the nodes that don't implement the call.
     """
 
     seen: list[str] = field(default_factory=list)
@@ -92,11 +93,11 @@ class _Tries:
 class SnaketronRaft:
     """A cluster of SnakeTron nodes (implements :class:`~quorumshift.ports.RaftControl`).
 
-    ``port``: of gRPC, the same on every node. ``timeout``: seconds for one call to one node;
-    :meth:`observe` takes at most that long, however many nodes are down, plus the time to read
-    the registry. ``registry``: the table of servers. It has the ids of nodes that do not report
-    theirs, and the nodes that it lists as alive are asked too. ``None``: every node must speak the
-    extension.
+    ``port``: the gRPC port, which is the same on every node.
+    ``timeout``: seconds for one call to one node. :meth:`observe` takes at most that long, however
+    many nodes are down, plus the time to read the registry.
+    ``registry``: the ``servers`` table. It supplies the IDs of nodes that don't report theirs, and
+    its live nodes are queried too. Without it, every node must implement the extension.
     """
 
     dialect: Capabilities = KIND.full_capabilities
@@ -119,12 +120,12 @@ class SnaketronRaft:
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Make the node at ``address`` a learner. Its Raft need not run yet."""
         nodes = self._nodes(via)
-        what = f"add {address} as a learner"
-        node_id = _id_of(nodes, address, what)
+        action = f"add {address} as a learner"
+        node_id = _fetch_raft_id(nodes, address, action)
         change = _Change(
-            what=what,
+            what=action,
             call=relay.join(node_id, f"{url_host(address)}:{nodes.port}"),
-            done=shows(lambda members: node_id in {m.raft_id for m in members}),
+            done=shows(lambda members: node_id in {member.raft_id for member in members}),
             repeat=True,
         )
         _make(nodes, change, nodes.via)
@@ -146,7 +147,7 @@ class SnaketronRaft:
         change = _Change(
             what=f"remove node {raft_id}",
             call=relay.removal(raft_id),
-            done=shows(lambda members: raft_id not in {m.raft_id for m in members}),
+            done=shows(lambda members: raft_id not in {member.raft_id for member in members}),
             already=NO_SUCH_MEMBER,
         )
         refuse_if_leader(change.what, raft_id, nodes.observe())
@@ -162,112 +163,126 @@ class SnaketronRaft:
         view = nodes.observe()
         if leader_of(view) == raft_id:
             return
-        what = f"transfer leadership to node {raft_id}"
-        leader, at = find(leader_of(view), view)
+        action = f"transfer leadership to node {raft_id}"
+        leader, recipient = find(leader_of(view), view)
         if leader is None:
-            raise Transient(f"Cannot {what}: {no_leader(view)} {LOOK_AGAIN}")
-        report, target = find(raft_id, view)
+            raise Transient(f"Cannot {action}: {no_leader(view)} {LOOK_AGAIN}")
+        report, target_address = find(raft_id, view)
         if raft_id in voters_of(view.members):
             if report is None:
-                _expect_answer(nodes, target, what)
+                _require_reachable(nodes, target_address, action)
             if leader.capabilities is NodeCapabilities.LIMITED:
-                at = target
-        change = _Change(what, relay.transfer(raft_id), lambda view: leader_of(view) == raft_id)
-        _make(nodes, change, [at], decides=at)
-        _until_done(nodes, change, at)
+                recipient = target_address
+        change = _Change(action, relay.transfer(raft_id), lambda view: leader_of(view) == raft_id)
+        _make(nodes, change, [recipient], decides=recipient)
+        _wait_for_transfer(nodes, change, recipient)
 
     def _nodes(self, via: Sequence[str]) -> SnaketronNodes:
         return SnaketronNodes(via, self._port, self._timeout, self._registry)
 
 
-def _until_done(nodes: SnaketronNodes, change: _Change, at: str) -> None:
-    """Wait for the election at the end of a transfer, as long as for one call."""
-    end = time.monotonic() + nodes.timeout
+def _wait_for_transfer(nodes: SnaketronNodes, change: _Change, recipient: str) -> None:
+    """Wait up to one call's timeout for the election that completes a transfer, or raise
+    ``Transient``. ``recipient`` is the node that accepted the request."""
+    deadline = time.monotonic() + nodes.timeout
     while not change.done(view := nodes.observe()):
-        if time.monotonic() > end:
-            leads = (
+        if time.monotonic() > deadline:
+            leader_text = (
                 f"node {leader} is the leader"
                 if (leader := leader_of(view))
                 else "there is no leader"
             )
             raise Transient(
-                f"Cannot {change.what}: {at} reported success, but {leads}. {LOOK_AGAIN}"
+                f"Cannot {change.what}: {recipient} reported success, but {leader_text}. {LOOK_AGAIN}"
             )
-        time.sleep(_LOOK_EVERY)
+        time.sleep(_LEADER_POLL_SECONDS)
 
 
-def _expect_answer(nodes: SnaketronNodes, address: str, what: str) -> None:
+def _require_reachable(nodes: SnaketronNodes, address: str, action: str) -> None:
+    """Raise ``Transient`` if the intended leader doesn't return a status."""
     if isinstance(status := nodes.ask(address), str):
-        raise Transient(stalls(what, status))
+        raise Transient(stalls(action, status))
 
 
-def _id_of(nodes: SnaketronNodes, address: str, what: str) -> str:
+def _fetch_raft_id(nodes: SnaketronNodes, address: str, action: str) -> str:
+    """Return the ID that the node reports, or else its ID in the ``servers`` table. Raises
+    ``Transient`` if neither is available."""
     status = nodes.ask(address)
     if isinstance(status, NodeStatus) and status.raft_id:
         return status.raft_id
     if raft_id := nodes.table.raft_id(address):
         return raft_id
-    why = status if isinstance(status, str) else f"{address} did not report one"
+    reason = status if isinstance(status, str) else f"{address} did not report one"
     raise Transient(
-        f"Cannot {what}: the node's Raft ID is unknown ({why}; {nodes.rows(address)}). Wait for "
+        f"Cannot {action}: the node's Raft ID is unknown ({reason}; {nodes.rows(address)}). Wait for "
         "the node to register, then retry"
     )
 
 
 def _make(
-    nodes: SnaketronNodes, change: _Change, whom: Sequence[str], decides: str | None = None
+    nodes: SnaketronNodes, change: _Change, addresses: Sequence[str], decides: str | None = None
 ) -> None:
-    """Get one change made. ``decides``: the only node that can make it; ``None``: the leader."""
-    tries = _Tries()
+    """Send the change to ``addresses``, and then to the leader if it wasn't among them.
+
+    ``decides`` is the address of the only node that can make the change, by default the leader. A
+    failure is ignored if the change took effect anyway, and becomes ``ChangeRefused`` if that node
+    doesn't implement the call.
+    """
+    attempts = _Attempts()
     try:
-        if _ask(nodes, change, whom, tries):
+        if _ask(nodes, change, addresses, attempts):
             return
-        if tries.elsewhere and decides is None:
+        if attempts.elsewhere and decides is None:
             view = nodes.observe()
             _, leader = find(leader_of(view), view)
-            if leader not in ("", *whom) and _ask(nodes, change, [leader], tries):
+            if leader not in ("", *addresses) and _ask(nodes, change, [leader], attempts):
                 return
-        seen = "; ".join(tries.seen) or "no node addresses are known"
-        raise Transient(f"Cannot {change.what}: {seen}. {LOOK_AGAIN}")
+        details = "; ".join(attempts.seen) or "no node addresses are known"
+        raise Transient(f"Cannot {change.what}: {details}. {LOOK_AGAIN}")
     except QuorumshiftError:
-        if not (tries.unclear or tries.lacking):
+        if not (attempts.unclear or attempts.lacking):
             raise
         view = nodes.observe()
-        if tries.unclear and change.done(view):
+        if attempts.unclear and change.done(view):
             return
-        deciding = decides or find(leader_of(view), view)[1]
-        if deciding in tries.lacking:
+        deciding_address = decides or find(leader_of(view), view)[1]
+        if deciding_address in attempts.lacking:
             raise ChangeRefused(
-                f"Cannot {change.what}: {deciding} does not implement {change.call.method}. "
+                f"Cannot {change.what}: {deciding_address} does not implement {change.call.method}. "
                 "Deploy a SnakeTron version that does (docs/servers/snaketron.md), then try again"
             ) from None
         raise
 
 
-def _ask(nodes: SnaketronNodes, change: _Change, whom: Sequence[str], tries: _Tries) -> bool:
-    """Whether a node confirmed the change. ``tries`` keeps all other answers."""
-    for address in whom:
+def _ask(
+    nodes: SnaketronNodes, change: _Change, addresses: Sequence[str], attempts: _Attempts
+) -> bool:
+    """Send the change to each address, and return ``True`` as soon as a node confirms it.
+
+    Records failures in ``attempts``. Raises on any rejection other than "not the leader".
+    """
+    for address in addresses:
         try:
             reply = nodes.change(address, change.call)
         except (NotSent, NoReply) as error:
-            tries.seen.append(f"{address}: {error}")
-            tries.unclear = tries.unclear or isinstance(error, NoReply)
+            attempts.seen.append(f"{address}: {error}")
+            attempts.unclear = attempts.unclear or isinstance(error, NoReply)
             continue
         except Declined as error:
-            tries.seen.append(declined(address, error))
+            attempts.seen.append(declined(address, error))
             if error.code == UNIMPLEMENTED:
-                tries.lacking.add(address)
+                attempts.lacking.add(address)
             else:
-                tries.unclear = True
+                attempts.unclear = True
             continue
-        meaning = meaning_of(change.what, address, reply, already=change.already)
-        if meaning is Meaning.DONE:
+        outcome = meaning_of(change.what, address, reply, already=change.already)
+        if outcome is Meaning.DONE:
             return True
-        if meaning is Meaning.UNKNOWN:
-            tries.unclear = True
+        if outcome is Meaning.UNKNOWN:
+            attempts.unclear = True
             raise unclear(change.what, address, reply, repeat=change.repeat)
-        tries.seen.append(f"{address} returned {reply}")
-        tries.elsewhere = True
+        attempts.seen.append(f"{address} returned {reply}")
+        attempts.elsewhere = True
     return False
 
 
@@ -284,11 +299,10 @@ class Meaning(Enum):
     UNKNOWN = auto()
 
 
-def meaning_of(what: str, address: str, reply: ChangeReply, *, already: str = "") -> Meaning:
-    """What the reply means. ``what``: the change, as a verb. ``already``: the reason that means
-    that it was made before.
+def meaning_of(action: str, address: str, reply: ChangeReply, *, already: str = "") -> Meaning:
+    """Classify a node's reply to a change. A rejection that contains ``already`` counts as done.
 
-    Raises ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*.
+    Raises ``ChangeRefused`` for a permanent rejection, and ``Transient`` for a temporary one.
     """
     if reply.made:
         return Meaning.DONE
@@ -296,24 +310,24 @@ def meaning_of(what: str, address: str, reply: ChangeReply, *, already: str = ""
     if reason.startswith(NOT_THE_LEADER.casefold()):
         return Meaning.ELSEWHERE
     if reason.startswith(NOT_YET.strip().casefold()):
-        raise Transient(f"{_seen(what, address, reply)}. {_WAIT}")
+        raise Transient(f"{_describe_rejection(action, address, reply)}. {_WAIT_ADVICE}")
     if already and already.casefold() in reason:
         return Meaning.DONE
-    for text, advice in _NO.items():
+    for text, advice in _PERMANENT_ERROR_ADVICE.items():
         if text.casefold() in reason:
-            raise ChangeRefused(f"{_seen(what, address, reply)}. {advice}")
+            raise ChangeRefused(f"{_describe_rejection(action, address, reply)}. {advice}")
     return Meaning.UNKNOWN
 
 
 def unclear(
-    what: str, address: str, reply: ChangeReply, *, repeat: bool
+    action: str, address: str, reply: ChangeReply, *, repeat: bool
 ) -> ChangeRefused | Transient:
-    """The error for a reason that we do not know. ``repeat``: nodes repeat this change themselves,
-    so it means *not yet*."""
+    """Build the error for an unrecognized rejection. It's temporary if ``repeat`` is set, which
+    means that SnakeTron's own nodes would retry this change."""
     if repeat:
-        return Transient(f"{_seen(what, address, reply)}. {_WAIT}")
-    return ChangeRefused(f"{_seen(what, address, reply)}. {READ_THE_LOG}")
+        return Transient(f"{_describe_rejection(action, address, reply)}. {_WAIT_ADVICE}")
+    return ChangeRefused(f"{_describe_rejection(action, address, reply)}. {READ_THE_LOG}")
 
 
-def _seen(what: str, address: str, reply: ChangeReply) -> str:
-    return f"Cannot {what}: {address} returned {reply}"
+def _describe_rejection(action: str, address: str, reply: ChangeReply) -> str:
+    return f"Cannot {action}: {address} returned {reply}"

@@ -11,14 +11,15 @@ from quorumshift.doctor.raft import read_observation
 
 @check("database")
 def check_database(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check the database through the functions' observation: only they can reach it."""
+    """Report the database as reachable if the Observe Lambda function returned a result. Only the
+    Lambda functions can connect to it, so ``doctor`` can't test it directly."""
     if expected.configuration.discovery.kind != FROM_DATABASE:
         return
     if facts[read_observation].value is not None:
         checks.ok("connection", "the Observe Lambda function read the servers table")
     else:
-        why = (
+        reason = (
             "only the Lambda functions can reach the database, and there is no result from the "
             "Observe function"
         )
-        checks.skip(because(why), "connection")
+        checks.skip(because(reason), "connection")

@@ -1,6 +1,6 @@
 """Makes one short connection to PostgreSQL, with one deadline, and explains its errors.
 
-Something else than PostgreSQL may listen on the port: it may refuse, hang, send one byte
+Something other than PostgreSQL may listen on the port: it may refuse, hang, send one byte
 at a time or send nonsense. So we open the socket ourselves, with TLS, and pg8000 reads and writes
 through it.
 """
@@ -21,7 +21,7 @@ from quorumshift.adapters.aws.secrets import JsonSecret
 from quorumshift.adapters.connection import Deadline, DeadlineReader
 from quorumshift.domain.errors import MissingResource, QuorumshiftError, Transient
 
-_KEYS = ("host", "port", "username", "password", "dbname")
+_SECRET_KEYS = ("host", "port", "username", "password", "dbname")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +36,8 @@ class Credentials:
 
 
 class DatabaseSecret:
-    """``name``: of the secret, or its ARN. Each call reads the secret again, so that a new password
-    is used at once."""
+    """Reads the database credentials from the secret with this name or ARN. Each call reads the
+    secret again, so that a new password takes effect immediately."""
 
     def __init__(self, secretsmanager: Any, name: str) -> None:
         self._secret = JsonSecret(
@@ -45,7 +45,7 @@ class DatabaseSecret:
             name,
             whose="the database secret",
             key="database.secret",
-            content=", ".join(_KEYS),
+            content=", ".join(_SECRET_KEYS),
         )
 
     def __call__(self) -> Credentials:
@@ -53,37 +53,36 @@ class DatabaseSecret:
         the error never quotes the secret."""
         secret = self._secret
         values = secret.read()
-        missing = [key for key in _KEYS if values.get(key) in (None, "")]
+        missing = [key for key in _SECRET_KEYS if values.get(key) in (None, "")]
         if missing:
-            managed = "host" in missing and "password" not in missing
+            looks_rds_managed = "host" in missing and "password" not in missing
             secret.refuse(
                 f"is missing {', '.join(missing)}",
                 f"set its value to a JSON object with the keys {secret.content}"
-                + (" (RDS-managed secrets do not include host)" if managed else ""),
+                + (" (RDS-managed secrets do not include host)" if looks_rds_managed else ""),
             )
         return Credentials(
             host=secret.text(values, "host"),
-            port=self._port(values),
+            port=self._parse_port(values),
             username=secret.text(values, "username"),
             password=secret.text(values, "password"),
             dbname=secret.text(values, "dbname"),
         )
 
-    def _port(self, values: dict[str, Any]) -> int:
-        given = str(values["port"])
-        if not (given.isascii() and given.isdigit() and 0 < int(given) < 65536):
+    def _parse_port(self, values: dict[str, Any]) -> int:
+        text = str(values["port"])
+        if not (text.isascii() and text.isdigit() and 0 < int(text) < 65536):
             self._secret.refuse("has a port that is not a number from 1 to 65535", "RDS uses 5432")
-        return int(given)
+        return int(text)
 
 
 APPLICATION = "quorumshift"
-_ASK_FOR_TLS = struct.pack("!ii", 8, 80877103)
+_SSL_REQUEST = struct.pack("!ii", 8, 80877103)
 """SSLRequest (PostgreSQL's documentation, "Message Formats")."""
-_MOST_BYTES = 1 << 20
+_MAX_MESSAGE_BYTES = 1 << 20
 """More than any message to us needs: a row takes about 400 bytes."""
 _SERVERS_PART = 0.8
-"""The server gets this part of the time that is left. So it gives up before we do, and can say
-why."""
+"""The server's share of the remaining time, so that it times out first and can report why."""
 
 
 class NoTls(Exception):
@@ -91,7 +90,7 @@ class NoTls(Exception):
 
 
 class NotPostgres(Exception):
-    """Something else than PostgreSQL listens there."""
+    """The server's response doesn't follow PostgreSQL's protocol."""
 
 
 class Session:
@@ -104,9 +103,10 @@ class Session:
     def __init__(
         self, credentials: Credentials, context: ssl.SSLContext | None, deadline: Deadline
     ) -> None:
-        """``context``: verifies the server; ``None``: no TLS."""
+        """Connect and sign in. ``context`` verifies the server's certificate, or is ``None`` for no
+        TLS."""
         self._deadline = deadline
-        self._wire = _Wire(_connect(credentials, context, deadline), deadline)
+        self._wire = _DeadlineSocket(_connect(credentials, context, deadline), deadline)
         try:
             self._connection = pg8000.native.Connection(
                 credentials.username,
@@ -134,8 +134,8 @@ class Session:
         self._wire.close()
 
     def read(self, query: str, **values: str) -> list[list[Any]]:
-        """The rows of one query, in a transaction that cannot write and ends with the session. Its
-        time zone is UTC, whatever the role's is."""
+        """Run a query and return its rows, in a read-only transaction that ends with the session.
+        The time zone is UTC, regardless of the role's setting."""
         milliseconds = max(1, int(self._deadline.timeout() * 1000 * _SERVERS_PART))
         self._connection.run(
             "START TRANSACTION READ ONLY; SET LOCAL TIME ZONE 'UTC'; "
@@ -147,19 +147,26 @@ class Session:
 def _connect(
     credentials: Credentials, context: ssl.SSLContext | None, deadline: Deadline
 ) -> socket.socket:
+    """Open a socket to the database, and upgrade it to TLS if there's a ``context``."""
     connection = socket.create_connection(
         (credentials.host, credentials.port), timeout=deadline.timeout()
     )
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return connection if context is None else _secured(connection, context, credentials.host)
+        return (
+            connection
+            if context is None
+            else _upgrade_to_tls(connection, context, credentials.host)
+        )
     except BaseException:
         connection.close()
         raise
 
 
-def _secured(connection: socket.socket, context: ssl.SSLContext, host: str) -> ssl.SSLSocket:
-    connection.sendall(_ASK_FOR_TLS)
+def _upgrade_to_tls(connection: socket.socket, context: ssl.SSLContext, host: str) -> ssl.SSLSocket:
+    """Send PostgreSQL's SSLRequest, and start the TLS handshake if the server accepts with
+    ``S``."""
+    connection.sendall(_SSL_REQUEST)
     match connection.recv(1):
         case b"S":
             return context.wrap_socket(connection, server_hostname=host)
@@ -171,8 +178,8 @@ def _secured(connection: socket.socket, context: ssl.SSLContext, host: str) -> s
             raise NotPostgres(f"unexpected response {other!r}")
 
 
-class _Wire:
-    """The parts of a socket, and of the file that it makes, that pg8000 uses."""
+class _DeadlineSocket:
+    """Stands in for both the socket and its file object in pg8000, and enforces our deadline."""
 
     def __init__(self, connection: socket.socket, deadline: Deadline) -> None:
         self._connection = connection
@@ -180,18 +187,19 @@ class _Wire:
         self._reader = DeadlineReader(connection, deadline)
         self._unsent = bytearray()
 
-    def makefile(self, mode: str) -> _Wire:
+    def makefile(self, mode: str) -> _DeadlineSocket:
         """Return this object as its own file. ``mode`` is always ``rwb`` here."""
         return self
 
     def read(self, size: int) -> bytes:
-        """Some bytes, at most ``size``. Unlike a file it raises ``OSError`` at the end."""
-        if not 0 <= size <= _MOST_BYTES:
+        """Read up to ``size`` bytes. Unlike a file, this raises ``OSError`` at the end of the
+        stream."""
+        if not 0 <= size <= _MAX_MESSAGE_BYTES:
             raise NotPostgres(f"invalid message length of {size} bytes")
         if size == 0:
             return b""
-        if some := self._reader.read(size):
-            return some
+        if data := self._reader.read(size):
+            return data
         raise ConnectionResetError("connection closed by the server")
 
     def write(self, data: bytes) -> None:
@@ -214,16 +222,16 @@ class _Wire:
 # Classifies database errors: those that a retry may cure, and those that the operator must fix.
 
 
-_MOST_TEXT = 200
+_MAX_ERROR_CHARS = 200
 _WRONG_PASSWORD = "28P01"
-_AGAIN = "the query will be retried"
-_ADVICE = {
+_RETRY_NOTE = "the query will be retried"
+_ADVICE_BY_SQLSTATE = {
     "3D000": "fix dbname in the secret",
     "42501": "GRANT SELECT ON servers to the secret's user",
     "42703": "run the service's migrations, or fix dbname in the secret",
     "42P01": "run the service's migrations, or fix dbname in the secret",
 }
-_ADVICE_OF_CLASS = {
+_ADVICE_BY_SQLSTATE_CLASS = {
     "22": "fix database.region",
     "25": '"servers" must be a table or a read-only view',
     "28": (
@@ -231,7 +239,7 @@ _ADVICE_OF_CLASS = {
         "verify-full"
     ),
 }
-_PERMANENT = frozenset({"0A", "22", "25", "26", "28", "34", "3D", "3F", "42"})
+_PERMANENT_SQLSTATE_CLASSES = frozenset({"0A", "22", "25", "26", "28", "34", "3D", "3F", "42"})
 """Classes of SQLSTATE that another try does not cure. Some of the others: 08 connection, 40
 conflict, 53 too many connections, 55 lock, 57 timeout, shutting down or starting up, 58 disk."""
 
@@ -243,64 +251,70 @@ class SignInRefused(Exception):
 def translated(
     error: Exception, credentials: Credentials, timeout: float
 ) -> QuorumshiftError | SignInRefused:
-    """A session's ``error`` as ``Transient``, ``MissingResource`` or :class:`SignInRefused`.
-    ``timeout``: the session's, in seconds."""
-    where = f"the database {credentials.dbname} at {credentials.host}:{credentials.port}"
+    """Convert a session's error to ``Transient`` if a retry may help, :class:`SignInRefused` for a
+    wrong password, or else ``MissingResource``. ``timeout`` is the session's limit in seconds."""
+    database = f"the database {credentials.dbname} at {credentials.host}:{credentials.port}"
     if isinstance(error, pg8000.native.InterfaceError) and isinstance(error.__cause__, OSError):
         error = error.__cause__
     match error:
         case pg8000.native.DatabaseError():
-            return _of_server(where, error.args[0] if error.args else {})
+            return _translate_server_error(database, error.args[0] if error.args else {})
         case TimeoutError():
-            return Transient(f"{where} did not respond within {timeout:g} s; {_AGAIN}")
+            return Transient(f"{database} did not respond within {timeout:g} s; {_RETRY_NOTE}")
         case socket.gaierror(errno=socket.EAI_NONAME):
             return MissingResource(
-                f"cannot connect to {where}: host not found. Fix host in the secret"
+                f"cannot connect to {database}: host not found. Fix host in the secret"
             )
         case ssl.SSLCertVerificationError():
             return MissingResource(
-                f"{where} presented an untrusted certificate ({error.verify_message}). "
+                f"{database} presented an untrusted certificate ({error.verify_message}). "
                 "database.ca_file must contain the CA certificate, and host in the secret must "
                 "match a name in the server's certificate"
             )
         case ssl.SSLError() if not isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError):
             return MissingResource(
-                f"the TLS handshake with {where} failed "
+                f"the TLS handshake with {database} failed "
                 f"({error.reason or 'no reason was given'}). The server must support TLS 1.2 or "
                 "later"
             )
         case OSError():
-            return Transient(f"{where} could not be reached ({_reason(error)}); {_AGAIN}")
+            return Transient(
+                f"{database} could not be reached ({_describe_os_error(error)}); {_RETRY_NOTE}"
+            )
         case NoTls():
             return MissingResource(
-                f"{where} does not accept TLS. Enable TLS on the database, or set database.tls = "
+                f"{database} does not accept TLS. Enable TLS on the database, or set database.tls = "
                 "off if the network is trusted"
             )
         case _:
-            seen = error if isinstance(error, NotPostgres | pg8000.native.Error) else ""
+            detail = error if isinstance(error, NotPostgres | pg8000.native.Error) else ""
             return MissingResource(
-                f"{where} did not return a valid PostgreSQL response "
-                f"({str(seen)[:_MOST_TEXT] or type(error).__name__}). Check host and port in the "
+                f"{database} did not return a valid PostgreSQL response "
+                f"({str(detail)[:_MAX_ERROR_CHARS] or type(error).__name__}). Check host and port in the "
                 "secret"
             )
 
 
-def _of_server(where: str, fields: dict[str, Any]) -> QuorumshiftError | SignInRefused:
+def _translate_server_error(
+    database: str, fields: dict[str, Any]
+) -> QuorumshiftError | SignInRefused:
+    """Classify an error that PostgreSQL sent. Field ``C`` is its SQLSTATE, and ``M`` its
+    message."""
     code = str(fields.get("C") or "")
-    text = f"{str(fields.get('M') or 'no message')[:_MOST_TEXT]}, {code or 'no code'}"
+    text = f"{str(fields.get('M') or 'no message')[:_MAX_ERROR_CHARS]}, {code or 'no code'}"
     if code == _WRONG_PASSWORD:
         return SignInRefused(
-            f"{where} rejected the username and password, even after the secret was reloaded. Fix "
+            f"{database} rejected the username and password, even after the secret was reloaded. Fix "
             "the secret or wait for its rotation to finish, then try again"
         )
-    if code[:2] in _PERMANENT:
-        advice = _ADVICE.get(code) or _ADVICE_OF_CLASS.get(code[:2])
+    if code[:2] in _PERMANENT_SQLSTATE_CLASSES:
+        advice = _ADVICE_BY_SQLSTATE.get(code) or _ADVICE_BY_SQLSTATE_CLASS.get(code[:2])
         return MissingResource(
-            f"{where} rejected the query for live servers ({text}); "
+            f"{database} rejected the query for live servers ({text}); "
             + (advice or 'check that "servers" is the service\'s table')
         )
-    return Transient(f"{where} could not run the query ({text}); {_AGAIN}")
+    return Transient(f"{database} could not run the query ({text}); {_RETRY_NOTE}")
 
 
-def _reason(error: OSError) -> str:
-    return (error.strerror or str(error) or type(error).__name__)[:_MOST_TEXT].lower()
+def _describe_os_error(error: OSError) -> str:
+    return (error.strerror or str(error) or type(error).__name__)[:_MAX_ERROR_CHARS].lower()

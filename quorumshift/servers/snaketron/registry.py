@@ -1,4 +1,4 @@
-"""Which nodes are alive: the table ``servers``, in which SnakeTron's nodes register themselves."""
+"""Reads the live nodes from the ``servers`` table, in which SnakeTron's nodes register."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from quorumshift.servers.snaketron.view import Registered, Server
 
 VERIFY_FULL, OFF = TLS
 
-_ALIVE = """
+_LIVE_SERVERS_QUERY = """
 SELECT id, ip_address::text, grpc_port, grpc_address::text, status::text,
        pg_typeof(last_heartbeat)::text
 FROM servers
@@ -30,18 +30,18 @@ ORDER BY id
 """
 """Only the database's clock decides who is alive. The times in ``last_heartbeat`` are UTC without a
 zone. A column with a zone (``timestamptz``) means the same, because the session's zone is UTC. Rows
-of any other type are returned, so that :func:`_read` can refuse them. An ``ip_address`` may be text
-or ``inet``."""
+of any other type are returned, so that :func:`_parse_row` can reject them. An ``ip_address`` may be
+text or ``inet``."""
 
 
 class PostgresRegistry:
-    """Implements ``ports.NodeRegistry``.
+    """Implements ``view.NodeRegistry``.
 
     ``secret``: read for each query, so that a new password is used at once.
-    ``region``: the value in the table's column; empty: any.
+    ``region``: the value to match in the ``region`` column. An empty string matches any.
     ``port``: where every node must answer.
     ``tls``: ``verify-full`` or ``off``.
-    ``ca_file``: the authorities to trust (PEM); ``None``: the system's.
+    ``ca_file``: the CA certificates to trust (PEM), or ``None`` for the system's.
     ``timeout``: seconds for one query, from the connection to the last row. Each query has a
     connection of its own, and a transaction that cannot write.
     """
@@ -64,7 +64,7 @@ class PostgresRegistry:
         self._tls = tls
         self._ca_file = ca_file
         self._timeout = timeout
-        self._made: ssl.SSLContext | None = None
+        self._tls_context: ssl.SSLContext | None = None
 
     def servers(self) -> Registered:
         """List the live servers.
@@ -72,53 +72,58 @@ class PostgresRegistry:
         Raises ``Transient`` if the database cannot answer now, ``MissingResource`` if it refuses,
         and ``InvalidConfiguration`` if the CA file cannot be used.
         """
-        return registered(self._rows(), self._port)
+        return registered(self._fetch_rows(), self._port)
 
-    def _rows(self) -> list[Row]:
+    def _fetch_rows(self) -> list[Row]:
+        """Query the live servers. If signing in fails and the secret has since changed, retry
+        once."""
         credentials = self._secret()
         try:
             return self._ask(credentials)
-        except SignInRefused as refused:
-            again = self._secret()  # the password may have changed since
-            if again == credentials:
-                raise MissingResource(str(refused)) from None
+        except SignInRefused as error:
+            reloaded = self._secret()  # the password may have changed since
+            if reloaded == credentials:
+                raise MissingResource(str(error)) from None
         try:
-            return self._ask(again)
-        except SignInRefused as refused:
-            raise MissingResource(str(refused)) from None
+            return self._ask(reloaded)
+        except SignInRefused as error:
+            raise MissingResource(str(error)) from None
 
     def _ask(self, credentials: Credentials) -> list[Row]:
-        context = self._context()
+        """Query the live servers on a new connection, and translate any error into one of ours."""
+        context = self._load_tls_context()
         deadline = Deadline(self._timeout)
         try:
             with Session(credentials, context, deadline) as session:
-                rows = session.read(_ALIVE, region=self._region)
-            return [_read(row) for row in rows]
+                rows = session.read(_LIVE_SERVERS_QUERY, region=self._region)
+            return [_parse_row(row) for row in rows]
         except MissingResource:
             raise
         except Exception as error:  # pg8000 may raise anything if the server is not PostgreSQL
             raise translated(error, credentials, self._timeout) from error
 
-    def _context(self) -> ssl.SSLContext | None:
+    def _load_tls_context(self) -> ssl.SSLContext | None:
+        """Return the TLS context, which is created on first use, or ``None`` if TLS is off."""
         if self._tls == OFF:
             return None
-        if self._made is None:
+        if self._tls_context is None:
             try:
-                self._made = ssl.create_default_context(cafile=self._ca_file)
+                self._tls_context = ssl.create_default_context(cafile=self._ca_file)
             except (OSError, ValueError) as error:
                 raise InvalidConfiguration(
                     f"database.ca_file: cannot load {self._ca_file} ({error}). The file must "
                     "contain the database's CA certificates in PEM format"
                 ) from None
-        return self._made
+        return self._tls_context
 
 
-def _read(row: list[Any]) -> Row:
-    *values, heartbeat = row
-    if not str(heartbeat).startswith("timestamp"):
+def _parse_row(row: list[Any]) -> Row:
+    """Parse a query row, whose last value is the SQL type of the ``last_heartbeat`` column."""
+    *values, heartbeat_type = row
+    if not str(heartbeat_type).startswith("timestamp"):
         raise MissingResource(
             "cannot determine which servers are alive: the servers.last_heartbeat column has type "
-            f"{heartbeat}, but must be timestamp (UTC) or timestamptz"
+            f"{heartbeat_type}, but must be timestamp (UTC) or timestamptz"
         )
     return Row(*values)
 
@@ -138,41 +143,42 @@ class Row:
 
 
 def registered(rows: Iterable[Row], port: int) -> Registered:
-    """Who is registered at which address. ``port``: where every node must answer.
+    """Return one server per address, and a warning for each invalid or duplicate row. ``port`` is
+    the gRPC port that every node must use.
 
-    If two rows have the same address, the newer one counts. That is the row with the higher id: ids
-    are given in order, and a node that starts again gets a new one.
+    If two rows share an address, the higher ID wins: IDs increase, and a restarted node gets a new
+    one.
     """
     newest: dict[str, Row] = {}
-    unknown = []
+    warnings = []
     for row in sorted(rows, key=lambda row: row.id):
-        address = _ip(row.ip_address)
-        problem = _problem(row, address, port)
+        address = _parse_ip(row.ip_address)
+        problem = _explain_invalid_row(row, address, port)
         if address is None or problem is not None:
-            unknown.append(f"server {row.id} in the servers table {problem}")
+            warnings.append(f"server {row.id} in the servers table {problem}")
             continue
         if (older := newest.get(address)) is not None:
-            unknown.append(
+            warnings.append(
                 f"the servers table lists both {older.id} and {row.id} as alive at {address}. "
                 f"Using {row.id}, which is newer. Wait 30 s for server {older.id}'s heartbeat to "
                 "expire, or stop the process that is still sending it"
             )
         newest[address] = row
     servers = (Server(str(row.id), address, row.status or "") for address, row in newest.items())
-    return Registered(tuple(servers), tuple(unknown))
+    return Registered(tuple(servers), tuple(warnings))
 
 
-def _problem(row: Row, address: str | None, port: int) -> str | None:
-    """Why this row cannot be used, and what to do."""
+def _explain_invalid_row(row: Row, address: str | None, port: int) -> str | None:
+    """Return why the row is unusable and how to fix it, or ``None`` if it's valid."""
     if address is None:
-        seen = f"has an invalid ip_address {row.ip_address!r}"
-        return f"{seen}. Fix or delete the row"
+        problem = f"has an invalid ip_address {row.ip_address!r}"
+        return f"{problem}. Fix or delete the row"
     if row.grpc_port != port:
         return (
             f"({address}) has grpc_port {row.grpc_port}, but raft.port is {port}. Change one to "
             "match the other"
         )
-    if row.grpc_address and not _agrees(row.grpc_address, address, port):
+    if row.grpc_address and not _matches_endpoint(row.grpc_address, address, port):
         return (
             f"has ip_address {address}, which does not match its grpc_address "
             f"{row.grpc_address!r}. Restart the node so that it registers again, or fix the row"
@@ -180,21 +186,22 @@ def _problem(row: Row, address: str | None, port: int) -> str | None:
     return None
 
 
-def _agrees(grpc_address: str, address: str, port: int) -> bool:
-    """Whether ``[http://]host[:port]`` can mean this address and port. A host name can."""
-    place = grpc_address.strip().rpartition("://")[2].rstrip("/")
-    if _ip(place) is not None:  # without a port; an IPv6 address has colons too
-        return _ip(place) == address
-    host, colon, given = place.rpartition(":")
-    if colon and given != str(port):
+def _matches_endpoint(grpc_address: str, address: str, port: int) -> bool:
+    """Whether ``[http://]host[:port]`` can refer to this address and port. A host name isn't
+    resolved, and is assumed to match."""
+    host_and_port = grpc_address.strip().rpartition("://")[2].rstrip("/")
+    if _parse_ip(host_and_port) is not None:  # without a port; an IPv6 address has colons too
+        return _parse_ip(host_and_port) == address
+    host, colon, port_text = host_and_port.rpartition(":")
+    if colon and port_text != str(port):
         return False
-    ip = _ip((host if colon else place).strip("[]"))
+    ip = _parse_ip((host if colon else host_and_port).strip("[]"))
     return ip is None or ip == address
 
 
-def _ip(text: str) -> str | None:
-    """The IP address in its usual form; ``None`` if the text is not one. ``inet`` writes an address
-    as a network of one address, ``10.0.0.1/32``."""
+def _parse_ip(text: str) -> str | None:
+    """Return the normalized IP address, or ``None`` if the text isn't one. PostgreSQL's ``inet``
+    type formats an address as a network, such as ``10.0.0.1/32``."""
     try:
         network = ipaddress.ip_network(text.strip())
     except ValueError:

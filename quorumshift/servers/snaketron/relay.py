@@ -22,12 +22,10 @@ _Reply = TypeVar("_Reply", bound=Message)
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One request for a change.
+    """A gRPC request that changes the cluster.
 
-    ``method``: the call's name.
-    ``request``: what is sent.
-    ``reply``: the type of the answer.
-    ``made``: the answer's field that says whether the change was made.
+    ``reply``: the response's message type.
+    ``success_field``: the name of the response's field that says whether the change was made.
     """
 
     method: str
@@ -48,31 +46,31 @@ class ChangeReply:
 
 
 def join(node_id: str, grpc_addr: str) -> Call:
-    """Make a node a learner."""
+    """Build the request that adds a node as a learner."""
     request = pb.JoinAsLearnerRequest(node_id=node_id, grpc_addr=grpc_addr)
     return Call("RequestJoinAsLearner", request, pb.JoinAsLearnerResponse, "accepted")
 
 
 def promotion(node_id: str) -> Call:
-    """Make a learner a voter."""
+    """Build the request that makes a learner a voter."""
     request = pb.PromotionRequest(node_id=node_id)
     return Call("RequestPromotion", request, pb.PromotionResponse, "promoted")
 
 
 def removal(node_id: str) -> Call:
-    """Remove a member (extension)."""
+    """Build the request that removes a member. Only nodes with the extended contract support it."""
     request = pb.RemovalRequest(node_id=node_id)
     return Call("RequestRemoval", request, pb.RemovalResponse, "removed")
 
 
 def transfer(node_id: str) -> Call:
-    """Move leadership to this voter (extension)."""
+    """Build the request that makes this voter the leader. It needs the extended contract."""
     request = pb.LeadershipTransferRequest(node_id=node_id)
     return Call("RequestLeadershipTransfer", request, pb.LeadershipTransferResponse, "transferred")
 
 
 def status(address: str, port: int, seconds: float) -> pb.RaftStatusResponse:
-    """Return the node's own status. Raises as :func:`change` does."""
+    """Fetch a node's Raft status. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
     return _call(address, port, "GetRaftStatus", pb.Empty(), pb.RaftStatusResponse, seconds)
 
 
@@ -83,13 +81,14 @@ def change(address: str, port: int, call: Call, seconds: float) -> ChangeReply:
 
 
 def _call(
-    address: str, port: int, method: str, request: Message, reply: type[_Reply], seconds: float
+    address: str, port: int, method: str, request: Message, reply_type: type[_Reply], seconds: float
 ) -> _Reply:
+    """Call a ``GameRelay`` method on one node, and decode the response."""
     try:
         ipaddress.ip_address(address)  # a name would be looked up without a deadline
     except ValueError:
         raise NotSent(f"{address!r} is not an IP address") from None
-    sent = request.SerializeToString()
-    message = grpc.call(address, port, f"/{SERVICE}/{method}", sent, seconds)
+    payload = request.SerializeToString()
+    message = grpc.call(address, port, f"/{SERVICE}/{method}", payload, seconds)
     with awaiting_reply(port, seconds, DecodeError):
-        return reply.FromString(message)
+        return reply_type.FromString(message)

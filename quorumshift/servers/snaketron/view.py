@@ -1,13 +1,12 @@
 """Queries all nodes for their status, and combines the responses into one view of the cluster.
 
-If the leader speaks the extension and a quorum confirmed its member list, that list counts. A
-leader that speaks the first contract has no list: then we take the list of another node, or infer
-one from the nodes that respond. The leader is found by its id, because followers leave its address
-empty.
+A node implements either the *first contract*, whose status has no node ID or member list, or the
+*extension*, which adds both. We use the leader's member list if a quorum confirmed it. If the
+leader only has the first contract, we use another node's list, or infer one from the nodes that
+respond. The leader is found by ID, because followers leave its address empty.
 
-proto3 leaves out a field with its default value: an empty ``leader_id`` means that the node knows
-no leader, an empty ``node_id`` that it speaks the first contract. A status that does not fit raises
-``ValueError``, and nothing is decided by it.
+proto3 omits default values: an empty ``leader_id`` means that the node knows no leader, and an
+empty ``node_id`` means the first contract. An invalid status raises ``ValueError`` and is ignored.
 """
 
 from __future__ import annotations
@@ -79,13 +78,14 @@ class NodeStatus:
         return self.term, self.applied_index
 
     def report(self, raft_id: str) -> MemberStatus:
-        """The node's report. ``raft_id``: its id."""
-        # A node that names itself and does not lead will lead soon, or has just stopped.
-        named = None if self.leader == raft_id and not self.leads else self.leader
+        """Convert to a ``MemberStatus``. The caller supplies the ID, which the node may not
+        report."""
+        # A non-leader that reports itself as the leader is about to lead, or has just stepped down.
+        leader_id = None if self.leader == raft_id and not self.leads else self.leader
         return MemberStatus(
             raft_id=raft_id,
             term=self.term,
-            leader=named,
+            leader=leader_id,
             last_index=self.last_index,
             applied_index=self.applied_index,
             voters=voters_of(self.members) if self.members else None,
@@ -95,7 +95,10 @@ class NodeStatus:
 
 
 def read_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
-    """Read one status."""
+    """Parse a status response, or raise ``ValueError`` if it's invalid or contradicts itself.
+
+    Fields that belong to the extension are used only if the node reports a ``node_id``.
+    """
     node_id, leader = _id(status.node_id), _id(status.leader_id)
     if status.is_leader and not leader:
         raise ValueError("the node claims to be the leader, but reports no Raft ID")
@@ -112,20 +115,20 @@ def read_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
         term=status.current_term,
         last_index=status.last_log_index,
         applied_index=status.last_applied,
-        members=_members(status.members) if node_id else (),
+        members=_parse_members(status.members) if node_id else (),
         confirmed=status.is_leader and status.members_confirmed and bool(node_id),
         connections=status.open_connections if node_id else None,
     )
 
 
-def _members(listed: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
+def _parse_members(entries: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
     members = []
-    for entry in listed:
+    for entry in entries:
         raft_id = _id(entry.node_id)
         if not raft_id:
             raise ValueError(f"the member at {entry.grpc_addr!r} has no ID")
         role = RaftRole.LEARNER if entry.is_learner else RaftRole.VOTER
-        members.append(RaftMember(raft_id, _host(raft_id, entry.grpc_addr), role))
+        members.append(RaftMember(raft_id, _parse_member_ip(raft_id, entry.grpc_addr), role))
     if len({member.raft_id for member in members}) < len(members):
         raise ValueError("two members have the same ID")
     return tuple(members)
@@ -137,8 +140,8 @@ def _id(text: str) -> str:
     return text
 
 
-def _host(raft_id: str, grpc_addr: str) -> str:
-    """The IP address, by which members are matched with tasks."""
+def _parse_member_ip(raft_id: str, grpc_addr: str) -> str:
+    """Extract the IP address from a member's gRPC address, to match the member with its task."""
     try:
         host = urlsplit(f"//{grpc_addr.removeprefix('http://')}").hostname
         return str(ipaddress.ip_address(host or ""))
@@ -162,37 +165,39 @@ class Table:
     warnings: tuple[str, ...] = ()
 
     def ids(self, address: str) -> tuple[str, ...]:
-        """The Raft ids in the rows of this address."""
+        """Return the Raft IDs of all rows with this address."""
         return tuple(row.raft_id for row in self.servers if row.address == address)
 
     def raft_id(self, address: str) -> str:
-        """The id of this address; empty if there is none, or more than one."""
+        """Return the ID registered at this address, or an empty string unless there's exactly
+        one."""
         ids = self.ids(address)
         return ids[0] if len(ids) == 1 else ""
 
     def contradicted(self, statuses: Iterable[NodeStatus]) -> tuple[str, ...]:
-        """The rows that the node at their address contradicts, one sentence each."""
+        """Return a warning for each row whose ID differs from what the node at its address
+        reports."""
         return tuple(
-            f"The servers table lists {one.address} as node {row}, but the node at that address "
-            f"reports ID {one.raft_id}. Wait 30 s for the row's heartbeat to expire. If it keeps "
+            f"The servers table lists {status.address} as node {row_id}, but the node at that address "
+            f"reports ID {status.raft_id}. Wait 30 s for the row's heartbeat to expire. If it keeps "
             "being updated, check whether two servers share the address."
-            for one in statuses
-            if one.raft_id
-            for row in self.ids(one.address)
-            if row != one.raft_id
+            for status in statuses
+            if status.raft_id
+            for row_id in self.ids(status.address)
+            if row_id != status.raft_id
         )
 
 
 def read_table(registry: NodeRegistry | None) -> Table:
-    """Read the table; it is empty without a registry. Raises ``MissingResource`` as the registry
-    does."""
+    """Read the ``servers`` table. It's empty without a registry, and a temporary failure becomes a
+    warning. Raises ``MissingResource`` for a permanent failure."""
     if registry is None:
         return Table()
     try:
-        read = registry.servers()
+        registered = registry.servers()
     except Transient as error:
         return Table(warnings=(f"Could not read the servers table: {str(error).rstrip('.')}.",))
-    return Table(read.servers, read.unknown)
+    return Table(registered.servers, registered.unknown)
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,129 +213,151 @@ class Round:
     unreachable: dict[str, str]
     table: Table
 
-    def raft_id(self, one: NodeStatus) -> str:
-        """A node's id: as it reports it, or else the table's. Empty if neither has it."""
-        return one.raft_id or self.table.raft_id(one.address)
+    def raft_id(self, status: NodeStatus) -> str:
+        """Return the ID that the node reported, or else its ID in the table, or an empty string."""
+        return status.raft_id or self.table.raft_id(status.address)
 
     @property
     def leaders(self) -> list[NodeStatus]:
-        """The nodes that lead in the highest term. More than one: these nodes are not one Raft
-        cluster."""
-        term = max((one.term for one in self.statuses), default=0)
-        return [one for one in self.statuses if one.leads and one.term == term]
+        """The nodes that claim to lead in the highest term. Several leaders mean several
+        clusters."""
+        term = max((status.term for status in self.statuses), default=0)
+        return [status for status in self.statuses if status.leads and status.term == term]
 
     @property
     def because(self) -> str:
         """Why a member list is not confirmed."""
-        why = [f"the leader {one.address} could not confirm the list" for one in self.leaders]
-        return "; ".join([*why, *self.unreachable.values()]) or "there is no leader"
+        reasons = [
+            f"the leader {status.address} could not confirm the list" for status in self.leaders
+        ]
+        return "; ".join([*reasons, *self.unreachable.values()]) or "there is no leader"
 
 
-def view_of(answers: Round) -> RaftView:
+def view_of(poll: Round) -> RaftView:
     """Build the cluster's view. Its ``unknown`` is empty when the first contract is the only reason
     why the member list is not confirmed."""
-    members, membership, warnings = _listed(answers)
+    members, membership, warnings = _choose_member_list(poll)
     warnings = (
-        *answers.table.warnings,
+        *poll.table.warnings,
         *warnings,
-        *answers.table.contradicted(answers.statuses),
-        *_same_ids(answers),
-        *_unlisted_leaders(answers, members),
+        *poll.table.contradicted(poll.statuses),
+        *_describe_duplicate_ids(poll),
+        *_describe_unlisted_leaders(poll, members),
     )
-    return RaftView(members, membership, _reports(answers, members), warnings)
+    return RaftView(members, membership, _index_reports_by_address(poll, members), warnings)
 
 
-def _listed(
-    answers: Round,
+def _choose_member_list(
+    poll: Round,
 ) -> tuple[tuple[RaftMember, ...], MemberListSource, tuple[str, ...]]:
-    """The member list, how it was learnt, and the warnings about it."""
-    confirmed = [one for one in answers.statuses if one.confirmed and one.members]
+    """Return the best available member list, its source, and any warnings.
+
+    A confirmed list is preferred, then the most up-to-date node's list. A leader with the first
+    contract can't confirm any list, so the result then counts as inferred.
+    """
+    confirmed = [status for status in poll.statuses if status.confirmed and status.members]
     if confirmed:
-        return max(confirmed, key=lambda one: one.fresh).members, MemberListSource.CONFIRMED, ()
-    own = max((one for one in answers.statuses if one.members), key=lambda o: o.fresh, default=None)
-    if any(not one.extended for one in answers.leaders):
-        if own is not None:
-            return own.members, MemberListSource.INFERRED, ()
-        return _inferred(answers)
-    if own is not None:
-        return own.members, MemberListSource.LOCAL, (own_list(own.address, answers.because),)
-    text = f"No node returned the member list ({answers.because})."
+        return (
+            max(confirmed, key=lambda status: status.fresh).members,
+            MemberListSource.CONFIRMED,
+            (),
+        )
+    freshest = max(
+        (status for status in poll.statuses if status.members),
+        key=lambda status: status.fresh,
+        default=None,
+    )
+    if any(not status.extended for status in poll.leaders):
+        if freshest is not None:
+            return freshest.members, MemberListSource.INFERRED, ()
+        return _infer_members(poll)
+    if freshest is not None:
+        return freshest.members, MemberListSource.LOCAL, (own_list(freshest.address, poll.because),)
+    text = f"No node returned the member list ({poll.because})."
     return (), MemberListSource.UNKNOWN, (text,)
 
 
-def _inferred(
-    answers: Round,
+def _infer_members(
+    poll: Round,
 ) -> tuple[tuple[RaftMember, ...], MemberListSource, tuple[str, ...]]:
-    """The members of a cluster that speaks the first contract, pieced together from who answers.
+    """Infer the members of a first-contract cluster from the nodes that responded.
 
-    Every living node joined by itself, and votes unless it is still catching up. A node that speaks
-    the extension does not join by itself: it waits as a non-member and has no term. If it had one,
-    it would have sent the list.
+    A first-contract node joins automatically, and votes unless it's still catching up. A node with
+    the extension waits to be admitted, and has no term until then. If it has a term but sent no
+    member list, its role is unknown.
     """
     members, warnings = [], []
-    for one in answers.statuses:
-        if one.extended:
-            if one.term:
+    for status in poll.statuses:
+        if status.extended:
+            if status.term:
                 warnings.append(
-                    f"{one.address} (node {one.raft_id}) did not report whether it is a voter. "
+                    f"{status.address} (node {status.raft_id}) did not report whether it is a voter. "
                     "Wait for it to receive the member list."
                 )
             continue
-        if not (raft_id := answers.raft_id(one)):
-            rows = ", ".join(answers.table.ids(one.address)) or "none"
+        if not (raft_id := poll.raft_id(status)):
+            table_ids = ", ".join(poll.table.ids(status.address)) or "none"
             warnings.append(
-                f"The Raft ID of {one.address} is unknown, because its SnakeTron version does not "
+                f"The Raft ID of {status.address} is unknown, because its SnakeTron version does not "
                 "report one. Wait until the servers table has exactly one ID for that address "
-                f"(currently: {rows})."
+                f"(currently: {table_ids})."
             )
             continue
-        learns = one.last_index - one.applied_index >= LEARNS
-        role = RaftRole.LEARNER if learns else RaftRole.VOTER
-        members.append(RaftMember(raft_id, one.address, role))
+        is_learner = status.last_index - status.applied_index >= LEARNS
+        role = RaftRole.LEARNER if is_learner else RaftRole.VOTER
+        members.append(RaftMember(raft_id, status.address, role))
     warnings += [
-        f"The servers table lists {address} as alive, but its voting status is unknown: {why}. "
+        f"The servers table lists {address} as alive, but its voting status is unknown: {reason}. "
         "Wait until the node responds or its last heartbeat is 30 s old."
-        for address, why in answers.unreachable.items()
-        if answers.table.ids(address)
+        for address, reason in poll.unreachable.items()
+        if poll.table.ids(address)
     ]
     return tuple(members), MemberListSource.INFERRED, tuple(warnings)
 
 
-def _reports(answers: Round, members: Sequence[RaftMember]) -> dict[str, MemberStatus]:
-    """Reports by address. A node whose id is not known counts as the one member that is listed at
-    its address."""
-    listed = Counter(member.address for member in members)
-    ids = {member.address: member.raft_id for member in members if listed[member.address] == 1}
+def _index_reports_by_address(
+    poll: Round, members: Sequence[RaftMember]
+) -> dict[str, MemberStatus]:
+    """Map each node's address to its status. A node with an unknown ID takes the ID of the only
+    member listed at its address, and is otherwise left out."""
+    members_per_address = Counter(member.address for member in members)
+    id_by_address = {
+        member.address: member.raft_id
+        for member in members
+        if members_per_address[member.address] == 1
+    }
     reports = {}
-    for one in answers.statuses:
-        if raft_id := answers.raft_id(one) or ids.get(one.address, ""):
-            reports[one.address] = one.report(raft_id)
+    for status in poll.statuses:
+        if raft_id := poll.raft_id(status) or id_by_address.get(status.address, ""):
+            reports[status.address] = status.report(raft_id)
     return reports
 
 
-def _unlisted_leaders(answers: Round, members: Sequence[RaftMember]) -> list[str]:
+def _describe_unlisted_leaders(poll: Round, members: Sequence[RaftMember]) -> list[str]:
     """Return a warning for each node that leads and is not in the member list."""
-    known = {member.raft_id for member in members}
+    member_ids = {member.raft_id for member in members}
     return [
-        f"{one.address} (node {one.raft_id}, term {one.term}) claims to be the leader, but is not "
+        f"{status.address} (node {status.raft_id}, term {status.term}) claims to be the leader, but is not "
         "in the other nodes' member list. It either formed a separate cluster or has not yet "
         "detected its removal. If this persists, stop the node."
-        for one in answers.statuses
-        if known and one.leads and one.raft_id not in known
+        for status in poll.statuses
+        if member_ids and status.leads and status.raft_id not in member_ids
     ]
 
 
-def _same_ids(answers: Round) -> list[str]:
+def _describe_duplicate_ids(poll: Round) -> list[str]:
     """Return a warning for each id that several nodes claim."""
-    ids = Counter(one.raft_id for one in answers.statuses if one.raft_id)
-    texts = []
-    for raft_id in (raft_id for raft_id, count in ids.items() if count > 1):
-        at = " and ".join(one.address for one in answers.statuses if one.raft_id == raft_id)
-        texts.append(
-            f"{at} both claim to be node {raft_id}, but IDs must be unique. Find out which one is "
+    id_counts = Counter(status.raft_id for status in poll.statuses if status.raft_id)
+    warnings = []
+    for raft_id in (raft_id for raft_id, count in id_counts.items() if count > 1):
+        addresses = " and ".join(
+            status.address for status in poll.statuses if status.raft_id == raft_id
+        )
+        warnings.append(
+            f"{addresses} both claim to be node {raft_id}, but IDs must be unique. Find out which one is "
             "the real member, and stop the other."
         )
-    return texts
+    return warnings
 
 
 class SnaketronNodes:
@@ -354,27 +381,27 @@ class SnaketronNodes:
         return read_table(self._registry)
 
     def observe(self) -> RaftView:
-        """Query all at once. Unreachable nodes cost one timeout together."""
-        rows = (row.address for row in self.table.servers)
-        asked = tuple(dict.fromkeys((*self.via, *rows)))
-        if not asked:
+        """Query all nodes in parallel, so that unreachable nodes cost only one timeout in total."""
+        registered_addresses = (row.address for row in self.table.servers)
+        addresses = tuple(dict.fromkeys((*self.via, *registered_addresses)))
+        if not addresses:
             return RaftView(
                 (),
                 MemberListSource.UNKNOWN,
                 {},
                 (*self.table.warnings, "There are no node addresses to query."),
             )
-        answers = in_parallel(self.ask, asked)
-        statuses = [answer for answer in answers if isinstance(answer, NodeStatus)]
+        results = in_parallel(self.ask, addresses)
+        statuses = [result for result in results if isinstance(result, NodeStatus)]
         unreachable = {
-            address: answer
-            for address, answer in zip(asked, answers, strict=True)
-            if isinstance(answer, str)
+            address: result
+            for address, result in zip(addresses, results, strict=True)
+            if isinstance(result, str)
         }
         return view_of(Round(statuses, unreachable, self.table))
 
     def ask(self, address: str) -> NodeStatus | str:
-        """The node's status, or why there is none."""
+        """Fetch a node's status, or return an error message."""
         try:
             status = relay.status(address, self.port, self.timeout)
             return read_status(address, status)
@@ -386,7 +413,7 @@ class SnaketronNodes:
             return f"{address} returned an invalid status ({error})"
 
     def rows(self, address: str) -> str:
-        """Describe the table's rows of this address."""
+        """Describe what the ``servers`` table has for this address, for an error message."""
         if self._registry is None:
             return "no servers table is configured"
         ids = ", ".join(self.table.ids(address)) or "none"

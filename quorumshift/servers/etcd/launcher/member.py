@@ -67,7 +67,7 @@ from quorumshift.servers.etcd.launcher.proxy import Proxy
 OLDEST = (3, 5)
 """The first version in which a quorum confirms the member list."""
 _STOP_SECONDS = 1.0
-"""For etcd to hand its leadership over, which takes a tenth of that."""
+"""The time allowed for etcd to transfer its leadership on shutdown, which takes a tenth of this."""
 _REVISIONS_AHEAD = 1_000_000_000
 """Added by a restore, so that watchers list again and miss nothing (etcd-io/etcd issue 16028)."""
 _RESERVED_OPTIONS = re.compile(
@@ -76,61 +76,67 @@ _RESERVED_OPTIONS = re.compile(
     r"|(peer-)?(cert-file|key-file|trusted-ca-file|auto-tls)"
 )
 log = logging.getLogger(__name__)
-_ASK_SECONDS = 2.0
-_STARTS = 5
-"""How often etcd may fail in a row."""
+_QUERY_TIMEOUT_SECONDS = 2.0
+_MAX_CONSECUTIVE_FAILURES = 5
 _STEADY_SECONDS = 60.0
 """After etcd has run this long, its failures are counted from zero again."""
-_LAST_SECONDS = 3.0
+_STOP_RESERVE_SECONDS = 3.0
 """The part of the stop timeout that is reserved for stopping etcd."""
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """How etcd starts for the first time."""
+    """The cluster that etcd creates or joins when it starts without data."""
 
     members: Mapping[str, str]
     """Address → name of every member."""
     token: str = ""
-    """The token of a new cluster; empty: it joins one."""
+    """The token of a new cluster. Empty when joining an existing cluster."""
     raft_id: str = ""
     """This member's id, if it joins."""
 
 
 def member_name(address: str, node: str) -> str:
-    """The name in etcd of the task with this address and node id."""
+    """Return the etcd member name for the task with this address and node ID."""
     return f"{address.replace('.', '-')}-{node}"
 
 
-def version_of(printed: str) -> tuple[int, ...]:
-    """The version in the output of ``etcd --version``; empty: there is none."""
-    found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", printed)
-    return tuple(map(int, found.groups())) if found else ()
+def version_of(text: str) -> tuple[int, ...]:
+    """Parse the output of ``etcd --version``. Return an empty tuple if it contains no version."""
+    match = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", text)
+    return tuple(map(int, match.groups())) if match else ()
 
 
 async def check(options: Sequence[str], environment: Mapping[str, str] = os.environ) -> str:
-    """Return etcd's version. Raises :class:`LaunchError` if it cannot run or is too old, or if the
-    user's options or variables set what the launcher decides."""
-    given = {each: each.lstrip("-").partition("=")[0] for each in options if each.startswith("-")}
+    """Check the etcd binary and the user's settings, and return etcd's version.
+
+    Raises :class:`LaunchError` if etcd can't run or is too old, or if the user sets an option that
+    the launcher manages.
+    """
+    option_by_spelling = {
+        flag: flag.lstrip("-").partition("=")[0] for flag in options if flag.startswith("-")
+    }
     for name in environment:
         if name.startswith("ETCD_"):
-            given[name] = name.removeprefix("ETCD_").lower().replace("_", "-")
-    for written, option in given.items():
+            option_by_spelling[name] = name.removeprefix("ETCD_").lower().replace("_", "-")
+    for spelling, option in option_by_spelling.items():
         if _RESERVED_OPTIONS.fullmatch(option):
             raise LaunchError(
-                f"{written.partition('=')[0]} is managed by the launcher. Remove it from the "
+                f"{spelling.partition('=')[0]} is managed by the launcher. Remove it from the "
                 "container's settings"
             )
-    # With the options: etcd refuses one that it does not know before it prints its version.
+    # This validates the options too: etcd rejects unknown ones before it prints its version.
     version = version_of(await output("etcd", *options, "--version"))
-    shown = ".".join(map(str, version)) or "(unknown version)"
+    version_text = ".".join(map(str, version)) or "(unknown version)"
     if version < OLDEST:
-        raise LaunchError(f"etcd {shown} is too old. Use the latest 3.5 release in the image")
-    return shown
+        raise LaunchError(
+            f"etcd {version_text} is too old. Use the latest 3.5 release in the image"
+        )
+    return version_text
 
 
 class Etcd:
-    """The etcd process. ``options``: the user's own. ``program``: what is run as ``etcd``."""
+    """The etcd process. ``options`` are the user's extra flags, and ``program`` is the command."""
 
     def __init__(
         self,
@@ -141,7 +147,7 @@ class Etcd:
     ) -> None:
         self.name = member_name(task.address, task.node)
         self._task = task
-        self._own = options
+        self._user_options = options
         self._certificate = certificate
         self._program = program
         self._directory = task.directory / "etcd"
@@ -158,19 +164,23 @@ class Etcd:
         return (self._directory / "member" / "wal").exists()
 
     async def run(self, start: Start, *, alone: bool = False) -> int:
-        """Run etcd to its end; return its exit code, negative for a signal. If it has data, it
-        ignores ``start``. ``alone``: it drops every other member."""
+        """Run etcd until it exits, and return its exit code, which is negative for a signal.
+
+        etcd ignores ``start`` if it already has data. With ``alone``, it drops every other member.
+        """
         self._directory.mkdir(mode=0o700, exist_ok=True)
-        flags = _flags(self._identity(start) | self._serving(start))
+        flags = _format_flags(
+            self._build_identity_options(start) | self._build_server_options(start)
+        )
         forced = ["--force-new-cluster"] if alone else []
-        self._process = await spawn([*self._program, *flags, *forced, *self._own])
+        self._process = await spawn([*self._program, *flags, *forced, *self._user_options])
         return await self._process.wait()
 
     async def restore(self, snapshot: Path, start: Start) -> None:
         """Write the data directory from a snapshot. Raises :class:`LaunchError`."""
         self.wipe()
         tool = ("etcdutl", "snapshot", "restore")
-        flags = _flags(self._identity(start))
+        flags = _format_flags(self._build_identity_options(start))
         try:
             if "--bump-revision" in await output(*tool, "--help"):
                 flags += [f"--bump-revision={_REVISIONS_AHEAD}", "--mark-compacted"]
@@ -184,7 +194,6 @@ class Etcd:
         shutil.rmtree(self._directory, ignore_errors=True)
 
     async def ended(self) -> None:
-        """Wait until etcd has exited."""
         if self._process is not None:
             await self._process.wait()
 
@@ -193,62 +202,74 @@ class Etcd:
         if self._process is not None:
             await stop(self._process, seconds)
 
-    def _url(self, address: str, port: int) -> str:
+    def _build_url(self, address: str, port: int) -> str:
         return f"{'https' if self._certificate else 'http'}://{address}:{port}"
 
-    def _identity(self, start: Start) -> dict[str, object]:
+    def _build_identity_options(self, start: Start) -> dict[str, object]:
+        """Build the options that identify the member and its cluster, for both etcd and etcdutl."""
         task = self._task
-        peers = (f"{name}={self._url(at, task.peer_port)}" for at, name in start.members.items())
+        peers = (
+            f"{name}={self._build_url(address, task.peer_port)}"
+            for address, name in start.members.items()
+        )
         return {
             "name": self.name,
             "data-dir": self._directory,
-            "initial-advertise-peer-urls": self._url(task.address, task.peer_port),
+            "initial-advertise-peer-urls": self._build_url(task.address, task.peer_port),
             "initial-cluster": ",".join(peers),
             **({"initial-cluster-token": start.token} if start.token else {}),
         }
 
-    def _serving(self, start: Start) -> dict[str, object]:
+    def _build_server_options(self, start: Start) -> dict[str, object]:
+        """Build the options that only the server takes: the cluster state, listeners and TLS."""
         task = self._task
         flags: dict[str, object] = {
             "initial-cluster-state": "new" if start.token else "existing",
-            "listen-peer-urls": self._url(task.address, task.peer_port),
-            "listen-client-urls": self._url(task.address, task.raft_port),
-            "advertise-client-urls": self._url(task.address, task.raft_port),
+            "listen-peer-urls": self._build_url(task.address, task.peer_port),
+            "listen-client-urls": self._build_url(task.address, task.raft_port),
+            "advertise-client-urls": self._build_url(task.address, task.raft_port),
         }
         if tls := self._certificate:
-            for side in ("", "peer-"):
-                flags |= {f"{side}cert-file": tls.certificate, f"{side}key-file": tls.key}
-            # With an authority, etcd demands a certificate of whoever connects.
+            for prefix in ("", "peer-"):
+                flags |= {f"{prefix}cert-file": tls.certificate, f"{prefix}key-file": tls.key}
+            # A trusted CA makes etcd require certificates, so for clients it's set only on request.
             flags["peer-trusted-ca-file"] = tls.authority
-            asked = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in ("1", "t", "true")
-            if asked or {"--client-cert-auth", "--client-cert-auth=true"} & set(self._own):
+            wants_client_certs = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in (
+                "1",
+                "t",
+                "true",
+            )
+            if wants_client_certs or {"--client-cert-auth", "--client-cert-auth=true"} & set(
+                self._user_options
+            ):
                 flags["trusted-ca-file"] = tls.authority
         return flags
 
 
-def _flags(options: Mapping[str, object]) -> list[str]:
+def _format_flags(options: Mapping[str, object]) -> list[str]:
     return [f"--{name}={value}" for name, value in options.items()]
 
 
 def admission(
     address: str, name: str, members: Sequence[Member], removed: Collection[str] = ()
 ) -> Start | None:
-    """How the task at ``address`` joins as ``name``; ``None``: it is not admitted. Pure.
+    """Return the cluster to join as ``name`` if ``members`` has a new learner at ``address``.
 
-    A voter at this address, or a learner that has started, belongs to an earlier task. On an empty
-    disk it would forget its votes and its log. ``removed``: ids that were ours.
+    A voter at this address, or a learner that has started (and so has a name), belongs to an
+    earlier task. Starting that member on an empty disk would lose its votes and log. ``removed``
+    lists this task's former member IDs, which aren't reused either.
     """
-    us = next((one for one in members if one.address == address), None)
-    if us is None or not us.learner or us.name or us.raft_id in removed:
+    own_entry = next((member for member in members if member.address == address), None)
+    if own_entry is None or not own_entry.learner or own_entry.name or own_entry.raft_id in removed:
         return None
-    names = {one.address: one.name or one.raft_id for one in members}
-    return Start(names | {address: name}, raft_id=us.raft_id)
+    names = {member.address: member.name or member.raft_id for member in members}
+    return Start(names | {address: name}, raft_id=own_entry.raft_id)
 
 
 class Membership:
-    """Starts etcd once it is a member, and keeps it running (implements ``control.Controlled``).
+    """Starts etcd once it's a member, and keeps it running (implements ``ControlledMember``).
 
-    ``taken_out``: set when our member has been removed.
+    The ``taken_out`` event is set when this task's member has been removed from the cluster.
     """
 
     def __init__(self, task: Task, etcd: Etcd, gateway: Gateway, view: View) -> None:
@@ -264,7 +285,7 @@ class Membership:
 
     @property
     def has_data(self) -> bool:
-        """Whether this task has a member's data, or is getting them."""
+        """Whether this task has a member's data, or is receiving it."""
         return self._restoring or self._start is not None or self.etcd.has_data
 
     @property
@@ -273,8 +294,12 @@ class Membership:
         return not (self.has_data or self._view.has_seen_a_cluster)
 
     async def live(self) -> None:
-        """Run until cancelled. Raises :class:`LaunchError` if etcd cannot be kept running and its
-        data are not needed."""
+        """Wait to become a member, run etcd until the member is removed, and repeat until
+        cancelled.
+
+        Raises :class:`LaunchError` if the disk has data from an earlier run, or if etcd can't be
+        kept running and its data isn't needed.
+        """
         if self.etcd.has_data:  # the container was started again, on its disk
             raise LaunchError(
                 f"{self._task.directory / 'etcd'} contains data from a previous run, which the "
@@ -283,15 +308,17 @@ class Membership:
         failures = 0
         while True:
             start = await self._wait_for_start()
-            code = await self._run_until_removed(start)
+            exit_code = await self._run_until_removed(start)
             self._start = None
-            failures = 0 if code is None else failures + 1
-            # One that joins exits if the peer that it asks for the member list is behind.
-            if code is not None and (start.token or failures == _STARTS):
-                raise LaunchError(f"etcd {ending(code)} during startup. See its log above")
+            failures = 0 if exit_code is None else failures + 1
+            # Only a join is retried: etcd exits if the peer that it asks has a stale member list.
+            if exit_code is not None and (start.token or failures == _MAX_CONSECUTIVE_FAILURES):
+                raise LaunchError(f"etcd {ending(exit_code)} during startup. See its log above")
             await asyncio.sleep(WATCHFUL_SECONDS * failures)
 
     async def _wait_for_start(self) -> Start:
+        """Wait until this task is admitted as a learner, or a bootstrap or restore sets ``_start``.
+        Meanwhile, ``watchful`` makes the view refresh the member list more often."""
         log.info("waiting to be added to the cluster or selected as a bootstrap node")
         self._view.watchful = True
         while self._start is None:
@@ -303,17 +330,21 @@ class Membership:
         return self._start
 
     async def _run_until_removed(self, start: Start) -> int | None:
-        """Run etcd until its member is removed. Return its exit code if it ends without data."""
+        """Run etcd, and restart it after each crash.
+
+        Once a quorum confirms the member's removal, wipe the data and return ``None``. If etcd
+        exits before writing any data, return its exit code.
+        """
         clock = asyncio.get_running_loop().time
         log.info("starting etcd with members %s", ", ".join(start.members))
         failures = 0
         while True:
-            began, alone, self._alone = clock(), self._alone, False
-            code = await self.etcd.run(start, alone=alone)
-            if self._alone:
+            started_at, alone, self._alone = clock(), self._alone, False
+            exit_code = await self.etcd.run(start, alone=alone)
+            if self._alone:  # restart_alone() stopped etcd
                 continue
             if not self.etcd.has_data:
-                return code
+                return exit_code
             members = await self.confirmed_members()
             if members is not None and not self._is_listed(start, members):
                 self._removed.add(start.raft_id)
@@ -323,66 +354,74 @@ class Membership:
                     "this member was removed from the cluster, and its local data has been deleted"
                 )
                 return None
-            failures = 1 if clock() - began > _STEADY_SECONDS else failures + 1
-            if members is not None and failures >= _STARTS:
+            failures = 1 if clock() - started_at > _STEADY_SECONDS else failures + 1
+            if members is not None and failures >= _MAX_CONSECUTIVE_FAILURES:
                 raise LaunchError(
-                    f"etcd {ending(code)} ({failures} failures in a row). See its log above. "
+                    f"etcd {ending(exit_code)} ({failures} failures in a row). See its log above. "
                     "Stopping this task, because the other members have a quorum"
                 )
             # Without a quorum the task never exits: its disk may hold the last copy.
-            log.warning("etcd %s. Restarting it with its existing data", ending(code))
+            log.warning("etcd %s. Restarting it with its existing data", ending(exit_code))
 
     def _is_listed(self, start: Start, members: Sequence[Member]) -> bool:
-        return any(one.name == self.etcd.name or one.raft_id == start.raft_id for one in members)
+        """Whether ``members`` includes this task's member, by name or by ID."""
+        return any(
+            member.name == self.etcd.name or member.raft_id == start.raft_id for member in members
+        )
 
     async def confirmed_members(self) -> tuple[Member, ...] | None:
-        """The members as a quorum confirms them now; ``None`` if none does within some seconds."""
+        """Fetch a quorum-confirmed member list from the leader, or return ``None`` on timeout."""
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_ASK_SECONDS):
+            async with asyncio.timeout(_QUERY_TIMEOUT_SECONDS):
                 while True:
                     if leader := await self._view.find_leader(None):
                         try:
-                            ask = self._gateway.members
-                            return (await ask(leader.address, _ASK_SECONDS, confirmed=True)).members
+                            fetch = self._gateway.members
+                            return (
+                                await fetch(leader.address, _QUERY_TIMEOUT_SECONDS, confirmed=True)
+                            ).members
                         except NoAnswer:
                             self._view.doubt(leader)
         return None
 
     def bootstrap(self, record: Bootstrap) -> None:
-        """Start as one of the first voters. All of them make the same ids from the same record."""
+        """Start as one of the first voters, which all derive the same member IDs from
+        ``record``."""
         log.info("this task is a bootstrap node for cluster %s", record.cluster)
-        names = {at: member_name(at, node) for at, node in record.nodes.items()}
+        names = {address: member_name(address, node) for address, node in record.nodes.items()}
         self._start = Start(names, record.cluster)
 
     async def restart_alone(self, raft_id: str) -> None:
-        """Start member ``raft_id`` again as a cluster of one. Raises ``Conflict`` if it is not
-        ours, or if a quorum answers."""
+        """Restart member ``raft_id`` as a single-member cluster. Raises ``Conflict`` if this task
+        doesn't run that member, or if the cluster still has a quorum."""
         if await self.confirmed_members() is not None:
             raise Conflict(
                 "cannot restart as a single-member cluster, because the cluster still has a quorum"
             )
         try:
-            ours = (await self._gateway.members(self._task.address, _ASK_SECONDS)).told_by
+            own_id = (
+                await self._gateway.members(self._task.address, _QUERY_TIMEOUT_SECONDS)
+            ).told_by
         except NoAnswer as error:
             raise Conflict(f"etcd in this task did not respond: {error}") from None
-        if ours != raft_id:
-            raise Conflict(f"this task runs member {ours}, not {raft_id}")
+        if own_id != raft_id:
+            raise Conflict(f"this task runs member {own_id}, not {raft_id}")
         log.warning("restarting etcd as a single-member cluster at the operator's request")
         self._alone = True
         await self.etcd.stop()
 
     async def restore(self, snapshot: AsyncIterator[bytes]) -> None:
-        """Start a cluster of one from a snapshot. Raises ``Conflict`` if this task has data, if a
-        quorum answers, or if it is no snapshot."""
+        """Start a single-member cluster from a snapshot. Raises ``Conflict`` if this task has data,
+        the cluster still has a quorum, or the snapshot can't be restored."""
         if self.has_data:
             raise Conflict("this task already has cluster data")
         task, self._restoring = self._task, True
         start = Start({task.address: self.etcd.name}, f"restored-{task.node}")
         file = task.directory / "snapshot.db"
         try:
-            with file.open("wb") as saved:
-                async for piece in snapshot:
-                    saved.write(piece)
+            with file.open("wb") as stream:
+                async for chunk in snapshot:
+                    stream.write(chunk)
             if await self.confirmed_members() is not None:
                 raise Conflict("cannot restore a snapshot, because the cluster still has a quorum")
             await self.etcd.restore(file, start)
@@ -396,7 +435,8 @@ class Membership:
 
 
 def launch(options: Sequence[str], health_socket: str) -> int:
-    """Run until SIGTERM (exit code 0) or an error (1). ``options``: for etcd."""
+    """Run the launcher, passing ``options`` to etcd. Return 0 after SIGTERM, or 1 after an
+    error."""
     logging.basicConfig(stream=sys.stdout, level=logging.INFO, format="launcher: %(message)s")
     try:
         asyncio.run(_run(read_task(), options, health_socket))
@@ -407,9 +447,11 @@ def launch(options: Sequence[str], health_socket: str) -> int:
 
 
 async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
+    """Validate the setup, open the proxy, control port and health socket, and supervise etcd until
+    a stop signal arrives or a background job fails."""
     stopping = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(signal_number, stopping.set)
     version = await check(options)
     ports = {
         "service.port": task.service_port,
@@ -422,8 +464,8 @@ async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
         raise LaunchError(f"cannot write to {task.directory}, where etcd stores its data")
     certificate = await issue(task)
     etcd = Etcd(task, options, certificate)
-    identity = certificate.client() if certificate else None
-    gateway = Gateway(task.raft_port, identity, os.environ.get(USER, ""))
+    tls_context = certificate.client() if certificate else None
+    gateway = Gateway(task.raft_port, tls_context, os.environ.get(USER, ""))
     view = View(gateway, task.peers)
     membership = Membership(task, etcd, gateway, view)
     proxy = Proxy(task, view, certificate)
@@ -438,15 +480,15 @@ async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
         await stopping.wait()
         log.info("stopping")
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(task.stop_seconds - _LAST_SECONDS):
+            async with asyncio.timeout(task.stop_seconds - _STOP_RESERVE_SECONDS):
                 await proxy.drain()
                 await etcd.ended()
                 await proxy.drain()  # of requests that came meanwhile
 
-    parts = [asyncio.create_task(part) for part in (shut_down(), membership.live(), view.follow())]
-    ended, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
-    for part in parts:
-        part.cancel()
+    jobs = [asyncio.create_task(job) for job in (shut_down(), membership.live(), view.follow())]
+    finished, _ = await asyncio.wait(jobs, return_when=asyncio.FIRST_COMPLETED)
+    for job in jobs:
+        job.cancel()
     await etcd.stop()
-    for part in ended:
-        part.result()
+    for job in finished:
+        job.result()
