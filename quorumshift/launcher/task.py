@@ -91,8 +91,8 @@ def read_task(environment: Mapping[str, str] = os.environ) -> Task:
 def _fetch_own_address(environment: Mapping[str, str]) -> str:
     if not (url := environment.get(_METADATA_URL_VARIABLE)):
         raise LaunchError(
-            f"environment variable {_METADATA_URL_VARIABLE} is not set, so this is not an ECS task. To try the "
-            "launcher locally, run `quorumshift rehearse`"
+            f"environment variable {_METADATA_URL_VARIABLE} is not set, so this is not an ECS "
+            "task. To try the launcher locally, run `quorumshift rehearse`"
         )
     parts = urlsplit(url)
     connection = http.client.HTTPConnection(parts.netloc, timeout=_METADATA_SECONDS)
@@ -135,7 +135,8 @@ async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Pr
     The program inherits the environment, except for ``QUORUMSHIFT_*`` variables, which hold
     secrets. Raises :class:`LaunchError` if the program is missing or not executable.
     """
-    prctl, launcher_pid = ctypes.CDLL(None).prctl, os.getpid()
+    prctl = ctypes.CDLL(None).prctl
+    launcher_pid = os.getpid()
 
     def end_with_launcher() -> None:  # between fork and exec
         prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL))
@@ -154,8 +155,8 @@ async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Pr
     except OSError as error:
         program_path = shutil.which(command[0], os.F_OK) or command[0]
         raise LaunchError(
-            f"cannot run {program_path}: {error.strerror}. The program must be on the image's PATH, "
-            "executable, and built for the task's architecture"
+            f"cannot run {program_path}: {error.strerror}. The program must be on the image's "
+            "PATH, executable, and built for the task's architecture"
         ) from None
 
 
@@ -165,7 +166,8 @@ async def output(*command: str) -> str:
     Raises :class:`LaunchError` with the last line of output if the command fails.
     """
     tool = await spawn(command, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
-    printed = (await tool.communicate())[0].decode(errors="replace").strip()
+    stdout, _ = await tool.communicate()
+    printed = stdout.decode(errors="replace").strip()
     if tool.returncode:
         last_line = printed.rpartition("\n")[2] or "no output"
         raise LaunchError(f"`{' '.join(command[:2])}` {ending(tool.returncode)}: {last_line}")

@@ -157,16 +157,12 @@ def unconfirmed(
 ) -> RaftView:
     """Build the view for when no quorum confirmed the member list, using the most up-to-date node's
     list if there is one. ``unreachable`` has a reason for each node without a status."""
-    candidates = [
-        (status.report.applied_index, status.report.term, status)
-        for status in statuses
-        if status.members
-    ]
+    candidates = [status for status in statuses if status.members]
     reason = "; ".join(unreachable) or "all nodes responded to the status request"
     if not candidates:
         text = f"No voter returned the member list ({reason})."
         return RaftView((), MemberListSource.UNKNOWN, reports(statuses), (text,), unsupported)
-    freshest = max(candidates, key=lambda entry: entry[:2])[2]
+    freshest = max(candidates, key=lambda status: (status.report.applied_index, status.report.term))
     members, warnings = with_addresses(freshest.members or (), statuses)
     warnings = (own_list(freshest.address, reason), *warnings)
     return RaftView(members, MemberListSource.LOCAL, reports(statuses), warnings, unsupported)
@@ -212,7 +208,8 @@ def tls_troubles(unreachable: Sequence[UnreachableReason]) -> Iterator[str]:
     """Yield a sentence, with its remedy, for each TLS problem that makes nodes unreachable."""
     if tls_only_addresses := [reason.tls_at for reason in unreachable if reason.tls_at]:
         yield (
-            f"TLS is required by {', '.join(tls_only_addresses)}, but quorumshift connected without it. Set "
+            f"TLS is required by {', '.join(tls_only_addresses)}, but quorumshift connected "
+            "without it. Set "
             'raft.tls to "verify-full", and set raft.secret to a secret whose "ca" key contains '
             "the nodes' CA certificate."
         )

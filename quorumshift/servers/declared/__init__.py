@@ -57,8 +57,9 @@ class Declared(ServerKind):
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         from quorumshift.servers.declared.control import DeclaredNodes
 
-        port, dialect = settings.raft_port, self.full_capabilities
-        return DeclaredNodes(settings.raft_options, port, access, dialect)
+        return DeclaredNodes(
+            settings.raft_options, settings.raft_port, access, self.full_capabilities
+        )
 
     def requests(self, settings: Settings) -> frozenset[StepKind]:
         """Return the restart steps for which ``[raft.declared]`` defines a request."""
@@ -112,10 +113,8 @@ class Declared(ServerKind):
         """
         from quorumshift.servers.declared.upgrades import why_outdated
 
-        declaration, containers = (
-            settings.raft_options,
-            definition.get("containerDefinitions") or (),
-        )
+        declaration = settings.raft_options
+        containers = definition.get("containerDefinitions") or ()
         risks = {
             "ready": "the guard cannot verify that a new node has caught up",
             "spare": "the guard cannot verify that a node is safe to stop",
@@ -128,7 +127,10 @@ class Declared(ServerKind):
             ):
                 yield Finding(check_name, f"the {name} container has a health check")
             else:
-                problem = f"the {name} container is missing or has no health check, so {risks[check_name]}"
+                problem = (
+                    f"the {name} container is missing or has no health check, so "
+                    f"{risks[check_name]}"
+                )
                 fix = (
                     "add the container definition that `quorumshift doctor` prints, or fix "
                     f"raft.declared.{check_name}_container"

@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
 PAGE = "docs/servers/any-server.md"
 QUESTIONS = ("ready", "caught_up", "spare", "leader", "drain_if", "drained", "done_if")
-VALUES, CHANGES = ("id", "members"), ("handover", "drain", "done")
+VALUES = ("id", "members")
+CHANGES = ("handover", "drain", "done")
 _CONTAINER = {"pattern": r"|[\w-]{1,255}", "allowed": "a container name, or empty"}
 _KEY_DEPENDENCIES = {
     "drain": ("done", "a drained node that is not replaced would stay drained"),

@@ -153,7 +153,8 @@ class DeclaredNodes:
 
         Declared servers report no term or log indexes, so those are 0 in the status.
         """
-        table, address = self.table, task.address
+        table = self.table
+        address = task.address
         ready = self.ask("ready", address)
         if not ready.came:
             return f"{address}: {ready.text}."
@@ -210,7 +211,9 @@ class DeclaredNodes:
         name = self.table.spare_container
         if name in task.containers:
             return _find_container_failure(name, task)
-        for other in all_tasks if _lacks_container(self.table.ready_container, task) else ():
+        if not _lacks_container(self.table.ready_container, task):
+            return None
+        for other in all_tasks:
             if name in other.containers and (failure := _find_container_failure(name, other)):
                 return failure._replace(text=f"{failure.text} on {other.address}")
         return None
@@ -237,7 +240,8 @@ class DeclaredNodes:
     def _get(self, name: str, address: str, check: HttpCheck) -> Answer:
         """Send the GET request for one check or query of the key ``name``, and evaluate the
         response's status or body. A check that reads the body also needs a successful status."""
-        if isinstance(placeholders := self._own(address, str(check)), Answer):
+        placeholders = self._own(address, str(check))
+        if isinstance(placeholders, Answer):
             return placeholders
         result, status, body = self._call("GET", address, filled(check.path, placeholders))
         if not (result.usable and check.reads_json):
@@ -249,11 +253,9 @@ class DeclaredNodes:
             else:
                 value = check.value_in(_parse_json(body), f"raft.declared.{name}", placeholders)
         except ValueError as error:
-            return (
-                result
-                if has_error_status
-                else Answer(False, f"{result.text}, but {error}", usable=False)
-            )
+            if has_error_status:
+                return result
+            return Answer(False, f"{result.text}, but {error}", usable=False)
         passed, detail = (True, "") if name in VALUES else check.meaning(value, placeholders)
         return result._replace(
             yes=passed and not has_error_status,
@@ -279,12 +281,9 @@ class DeclaredNodes:
 
     def _masked(self, text: str) -> str:
         """Hide our credentials in response text, because an unknown server may echo them."""
-        for secret in (
-            value
-            for credentials in self.access.known.logins
-            for value in _list_secret_strings(credentials)
-        ):
-            text = text.replace(secret, "***")
+        for credentials in self.access.known.logins:
+            for secret in _list_secret_strings(credentials):
+                text = text.replace(secret, "***")
         return text
 
     def send(self, name: str, address: str) -> Answer:
@@ -298,11 +297,11 @@ class DeclaredNodes:
             is_skipped = condition.usable and not condition.fails
             text = f"skipped because {condition.text}" if is_skipped else condition.text
             return condition._replace(yes=is_skipped, text=text)
-        if isinstance(
-            placeholders := self._own(address, text := getattr(self.table, name)), Answer
-        ):
+        template = getattr(self.table, name)
+        placeholders = self._own(address, template)
+        if isinstance(placeholders, Answer):
             return placeholders
-        method, path, body = request_of(text, placeholders)
+        method, path, body = request_of(template, placeholders)
         result, status, reply = self._call(method, address, path, body)
         if status == HTTPStatus.PRECONDITION_FAILED:  # Patroni's body says why no node can lead
             reason = self._masked(reply.decode(errors="replace"))[:_MAX_REASON_CHARS]
@@ -330,20 +329,21 @@ class DeclaredNodes:
                 status, text = response.status, response.read(MOST_BYTES)
                 is_html = "html" in response.getheader("Content-Type", "").lower()
         except CallFailed as error:
-            description = f"{method} {path}: {error}{_UNTRUSTED_CERTIFICATE_ADVICE * isinstance(error, Untrusted)}"
+            description = f"{method} {path}: {error}"
+            if isinstance(error, Untrusted):
+                description += _UNTRUSTED_CERTIFICATE_ADVICE
             timed_out = isinstance(error, TimedOut)
             return Answer(False, description, came=False, usable=False, late=timed_out), 0, b""
         misconfiguration = _MISCONFIGURATION_BY_STATUS.get(status, "")
         if status == HTTPStatus.OK and is_html and text.lstrip().startswith(b"<"):
             misconfiguration = "an HTML page that may be a login form (use an API path instead)"
-        description = (
-            f"{method} {path} returned {status}{misconfiguration and f', {misconfiguration}'}"
+        description = f"{method} {path} returned {status}"
+        if misconfiguration:
+            description += f", {misconfiguration}"
+        result = Answer(
+            False, description, usable=not misconfiguration, fails=status not in SUCCESS
         )
-        return (
-            Answer(False, description, usable=not misconfiguration, fails=status not in SUCCESS),
-            status,
-            text,
-        )
+        return result, status, text
 
     @property
     def _security(self) -> Security:
@@ -352,7 +352,8 @@ class DeclaredNodes:
 
         ``logins`` holds the current credentials, followed by the previous ones if there are any.
         """
-        security, credentials = self.access.security, self.access.known
+        security = self.access.security
+        credentials = self.access.known
         if credentials.token and self.table.token_header:
             token, *old_tokens = (login.token for login in credentials.logins)
             security = replace(security, header=self.table.token_header)
@@ -370,9 +371,10 @@ class DeclaredNodes:
         A ``handover`` that times out isn't an error, since it may take longer than our timeout.
         """
         self.access.refresh()
-        needs_handover = self.table.handover and self.ask("leader", raft_id).yes
-        if needs_handover and not ((result := self.send("handover", raft_id)).yes or result.late):
-            raise _build_request_error("handover", result)
+        if self.table.handover and self.ask("leader", raft_id).yes:
+            result = self.send("handover", raft_id)
+            if not (result.yes or result.late):
+                raise _build_request_error("handover", result)
         if self.table.drain:
             self._change("drain", [raft_id])
 
@@ -380,9 +382,11 @@ class DeclaredNodes:
         """Undo the drain. If the ``done`` request has a placeholder, send it to every node in
         ``via``. Otherwise, one node accepting it is enough."""
         self.access.refresh()
-        is_per_node = PLACEHOLDER.search(self.table.done)
-        for addresses in ([address] for address in via) if is_per_node else [via]:
-            self._change("done", addresses)
+        if PLACEHOLDER.search(self.table.done):
+            for address in via:
+                self._change("done", [address])
+        else:
+            self._change("done", via)
 
     def _change(self, name: str, addresses: Sequence[str]) -> None:
         """Send a request to each address until one accepts it. If none does, raise the last
@@ -426,16 +430,8 @@ def _encode_basic_auth(credentials: NodeCredentials) -> str:
 
 
 def _list_secret_strings(credentials: NodeCredentials) -> tuple[str, ...]:
-    return tuple(
-        filter(
-            None,
-            (
-                credentials.token,
-                credentials.username and _encode_basic_auth(credentials),
-                credentials.password,
-            ),
-        )
-    )
+    basic_auth = _encode_basic_auth(credentials) if credentials.username else ""
+    return tuple(filter(None, (credentials.token, basic_auth, credentials.password)))
 
 
 def _parse_json(body: bytes) -> Any:

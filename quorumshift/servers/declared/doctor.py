@@ -101,7 +101,8 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
 @check("deployment")
 def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
     """Report what the preset can't verify, and server settings that it doesn't fit."""
-    raft, declaration = expected.raft, expected.raft.options
+    raft = expected.raft
+    declaration = raft.options
     _flag_broken_checks(checks, declaration, expected.redeploy)
     if declaration.server in EXPERIMENTAL:
         fix = "try a deployment and a rollback in staging first"
@@ -111,8 +112,8 @@ def check_preset(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             )
         checks.warn(
             "experimental preset",
-            f"the {declaration.server} preset is experimental, and has not been tested against a real "
-            "server",
+            f"the {declaration.server} preset is experimental, and has not been tested against a "
+            "real server",
             fix,
         )
     if limits := limits_of_preset(declaration.server):
@@ -222,7 +223,8 @@ def _ask(client: DeclaredNodes, address: str, members: Answer | None, stray_reas
     checks = Checklist(address)
     for name in (key for key in QUESTIONS if key in client.table.calls):
         result = client.ask(name, address)
-        detail = f"{result.text}: {_RESULT_LABELS[name][result.yes]}"
+        failed_label, passed_label = _RESULT_LABELS[name]
+        detail = f"{result.text}: {passed_label if result.yes else failed_label}"
         if not result.usable:
             checks.fail(name, result.text, f"fix raft.declared.{name} or the node's URL ({PAGE})")
         elif name == "ready" and result.yes and client.ask(name, address, _NONEXISTENT_PATH).yes:

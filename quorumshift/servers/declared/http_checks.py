@@ -12,7 +12,8 @@ from quorumshift.servers.mapping import PATH, PLACEHOLDER, POINTER, pick
 _UNLESS = " unless "
 _SEPARATORS = (r"\s+==?\s*", r"==?\s+", r"==(?=[25]\d\d(\s*\|\s*[25]\d\d)*$)")
 _QUOTED = r"\"[^\"]*\"|'[^']*'"
-_LONGEST_VALUE, _LONGEST_REASON = 40, 160
+_MAX_VALUE_CHARS = 40
+_MAX_REASON_CHARS = 160
 _FORMS = 'must be a check such as "/ready", "/ready = 204" or "/health#/status = green"'
 
 
@@ -105,13 +106,13 @@ class HttpCheck(NamedTuple):
         text = value if isinstance(value, str) else json.dumps(value)
         if self.expression:
             passed = value is False or value in ("", [], {})
-            return passed, "" if passed else f" with {text[:_LONGEST_REASON]}"
+            return passed, "" if passed else f" with {text[:_MAX_REASON_CHARS]}"
         expected = [_fill_placeholders(candidate, placeholders) for candidate in self.values]
         expected = (
             [candidate.lower() for candidate in expected] if isinstance(value, bool) else expected
         )
         display_value = (
-            "(an object or array)" if isinstance(value, dict | list) else text[:_LONGEST_VALUE]
+            "(an object or array)" if isinstance(value, dict | list) else text[:_MAX_VALUE_CHARS]
         )
         return text in expected, f" with {self.pointer} = {display_value}"
 

@@ -87,7 +87,9 @@ def why_outdated(declaration: Declaration) -> str:
         )
     if declaration.server == "patroni" and "to_number(replay_lag) >" in declaration.spare:
         return "the spare check treats a replica whose lag is unknown as caught up"
-    key, risk = _KEYS_MISSING_FROM_OLD_PRESETS.get(declaration.server, ("server", ""))
+    if declaration.server not in _KEYS_MISSING_FROM_OLD_PRESETS:
+        return ""
+    key, risk = _KEYS_MISSING_FROM_OLD_PRESETS[declaration.server]
     return "" if getattr(declaration, key) else risk
 
 

@@ -17,7 +17,8 @@ ETCD_PORT, ETCD_PEER_PORT = 2379, 2380
 def _check_launcher(configuration: Configuration, source: ConfigSource) -> None:
     """If ``raft.launcher`` is set, reject discovery and port settings that the launcher can't
     use."""
-    raft, key = configuration.raft, "raft.launcher"
+    raft = configuration.raft
+    key = "raft.launcher"
     if not raft.launcher:
         return
     if not configuration.discovery.cloud_map and not configuration.adopt.service:

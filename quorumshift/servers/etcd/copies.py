@@ -74,12 +74,14 @@ class EtcdCopies:
     """Implements ``ports.raft.Comparing``. ``seconds``: the limit for a whole comparison."""
 
     def __init__(self, client: EtcdClient, seconds: float = 8.0) -> None:
-        self._client, self._seconds = client, seconds
+        self._client = client
+        self._seconds = seconds
 
     def compare(self, addresses: Sequence[str]) -> Comparison:
         """Compare the copies until they agree or have differed twice, or attempts or time run out.
         A single difference is inconclusive, because a running compaction can cause it."""
-        deadline, differed_before = Deadline(self._seconds), False
+        deadline = Deadline(self._seconds)
+        differed_before = False
         comparison = cannot_tell_now("There are no members to query")
         for attempt in range(_MAX_ATTEMPTS if addresses else 0):
             comparison = self._compare_once(addresses, deadline, uncached=attempt > 0)
@@ -118,7 +120,8 @@ class EtcdCopies:
 
         def summarize_copy(address: str) -> _CopySummary | str:
             try:
-                if (current := initial_positions[address]).revision < revision:
+                current = initial_positions[address]
+                if current.revision < revision:
                     current = self._wait_until_applied(address, index, deadline)
                 if current.revision < revision:
                     return _CopySummary(f"only revision {current.revision}", lacks=True)

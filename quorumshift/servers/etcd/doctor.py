@@ -27,14 +27,15 @@ def check_health_path(
     target_group_advice = (
         " and both target groups' health check paths" if expected.adopt.blue_target_group else ""
     )
-    if expected.raft.port == port and not expected.in_place:  # in-place mode ignores this path
+    # A service that is guarded in place keeps its own health checks, so this path is unused.
+    if expected.raft.port == port and not expected.in_place:
         checks.require(
             any(marker in path for marker in _LOCAL_HEALTH_MARKERS),
             "health check",
             path,
-            f"set service.health_path{target_group_advice} to /health?serializable=true (etcd 3.5.3 or later). "
-            "If the quorum is lost, the current path fails on every node, so ECS stops all tasks "
-            "and their data is lost",
+            f"set service.health_path{target_group_advice} to /health?serializable=true (etcd "
+            "3.5.3 or later). If the quorum is lost, the current path fails on every node, so ECS "
+            "stops all tasks and their data is lost",
         )
 
 

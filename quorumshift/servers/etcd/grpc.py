@@ -75,4 +75,5 @@ def _request(path: str, body: Mapping[str, object]) -> tuple[str, bytes]:
 
 
 def _response(path: str, message: bytes) -> dict[str, Any]:
-    return MessageToDict(_CALLS[path][2].FromString(message), preserving_proto_field_name=True)
+    _, _, response_type = _CALLS[path]
+    return MessageToDict(response_type.FromString(message), preserving_proto_field_name=True)

@@ -177,7 +177,8 @@ class EtcdNodes:
         self, address: str, error: NoReply, deadline: Deadline
     ) -> UnreachableReason:
         """Explain why a node sent no usable response, probing whether it requires TLS or gRPC."""
-        client, reason = self._client, f"{address}: {error}"
+        client = self._client
+        reason = f"{address}: {error}"
         closed_without_tls = isinstance(error, Closed) and not client.speaks_tls
         if closed_without_tls and speaks_tls(address, client.port, deadline.remaining()):
             return UnreachableReason(reason, tls_at=address)
@@ -276,7 +277,8 @@ def unsupported(
     """
     denied = [(node.address, node.refusal) for node in statuses if node.refusal]
     if not statuses:  # from 3.5.28 on even a status needs a user
-        denied = [node.denied for node in unreachable if node.denied[1]]
+        denials = (node.denied for node in unreachable)
+        denied = [(address, error) for address, error in denials if error]
     problems = list(_describe_auth_failures(denied, has_user))
     voters = [node for node in statuses if not node.report.learns]
     outdated_nodes = [
@@ -287,9 +289,10 @@ def unsupported(
     if outdated_nodes and not confirmed:
         min_version = ".".join(map(str, OLDEST))
         problems.append(
-            f"These nodes run an etcd version older than {min_version}: {', '.join(outdated_nodes)}. Older "
-            "versions cannot confirm the member list with a quorum. First upgrade the cluster to "
-            f"{min_version} or later, one node at a time, following etcd's documentation."
+            f"These nodes run an etcd version older than {min_version}: "
+            f"{', '.join(outdated_nodes)}. Older versions cannot confirm the member list with a "
+            f"quorum. First upgrade the cluster to {min_version} or later, one node at a time, "
+            "following etcd's documentation."
         )
     if not statuses:
         problems += tls_troubles(unreachable)
@@ -311,7 +314,7 @@ def _describe_auth_failures(denied: Sequence[tuple[str, str]], has_user: bool) -
             )
         else:
             yield (
-                f"{addresses} rejected the credentials in raft.secret: {text!r}. Check the secret's "
-                "username and password, and grant the user the root role (etcdctl user grant-role "
-                "NAME root)."
+                f"{addresses} rejected the credentials in raft.secret: {text!r}. Check the "
+                "secret's username and password, and grant the user the root role (etcdctl user "
+                "grant-role NAME root)."
             )

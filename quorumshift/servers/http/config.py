@@ -105,14 +105,15 @@ class AdminApi:
         risks = [
             f"without `{key}`, {risk}" for key, risk in _HANDOVER_KEYS.items() if key not in covered
         ]
-        if separate_keys := [
+        separate_keys = [
             f"`{key}`"
             for key in _ATOMIC_STATUS_KEYS
             if key in self.table and self.path(key) != self.table["status"]
-        ]:
+        ]
+        if separate_keys:
             risks.append(
-                f"{and_list(separate_keys)} must be in the `status` response, because separate responses "
-                "could come from different times or nodes"
+                f"{and_list(separate_keys)} must be in the `status` response, because separate "
+                "responses could come from different times or nodes"
             )
         return tuple(risks)
 
@@ -147,7 +148,8 @@ def _validate_handover(configuration: Configuration, source: ConfigSource) -> No
         _check_admin_api(configuration, source)
     # Without a spare vote, every deployment would move all users to green and then roll back.
     task_count = configuration.service.desired_count
-    voters, min_voters = raft.policy.wanted_voters(task_count) or task_count, 2 * raft.tolerance + 2
+    voters = raft.policy.wanted_voters(task_count) or task_count
+    min_voters = 2 * raft.tolerance + 2
     if raft.without and voters < min_voters and configuration.membership != STATIC:
         source.refuse(
             "raft.without",

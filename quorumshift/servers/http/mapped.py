@@ -104,24 +104,27 @@ class MappedRaft(HttpRaft):
             method, path, body = self._api.request(kind, *id_and_address)
         except ValueError:
             raise ChangeRefused(
-                f"Cannot {action}: inserting the member ID makes the request body invalid JSON. Put "
-                f"{{id}} in quotes in raft.http.{kind}"
+                f"Cannot {action}: inserting the member ID makes the request body invalid JSON. "
+                f"Put {{id}} in quotes in raft.http.{kind}"
             ) from None
         try:
             response = self._call(method, leader, path, body, self._timeout)
-            status, outcome = response.status, f"{leader} returned {response} for {method} {path}"
+            status = response.status
+            outcome = f"{leader} returned {response} for {method} {path}"
         except (NotSent, NoReply) as error:
-            status, outcome = 0, f"{leader}: {error}"
+            status = 0
+            outcome = f"{leader}: {error}"
         if _is_change_visible(self.observe([*via, leader]), kind, whom):
             return
-        if status in STRANGERS:
+        if status in STRANGERS:  # 401 or 403
             raise ChangeRefused(f"Cannot {action}: {outcome}. {TOKEN}")
         if status in UNKNOWN_CALLS:
             raise ChangeRefused(f"Cannot {action}: {outcome}. Fix raft.http.{kind}")
         if self._api.means_never(status):
             raise ChangeRefused(f"Cannot {action}: {outcome}. {READ_THE_LOG}")
         raise Transient(
-            f"Cannot {action}: {outcome}, and the change is not visible in the cluster. {LOOK_AGAIN}"
+            f"Cannot {action}: {outcome}, and the change is not visible in the cluster. "
+            f"{LOOK_AGAIN}"
         )
 
     def _newcomer(self, address: str) -> tuple[str, str]:
@@ -163,13 +166,18 @@ class MappedRaft(HttpRaft):
                 f"raft.http.{kind} to identify the member"
             )
         if kind != "remove" and (reason := self.why_unreachable(address)):
-            sync_error = f"Cannot {action}: could not verify that the member is in sync ({reason}). {LOOK_AGAIN}"
-            raise Transient(stalls(action, reason) if kind == "transfer" else sync_error)
+            if kind == "transfer":
+                raise Transient(stalls(action, reason))
+            raise Transient(
+                f"Cannot {action}: could not verify that the member is in sync ({reason}). "
+                f"{LOOK_AGAIN}"
+            )
         return raft_id, address
 
     def _read(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
         """Fetch each mapped path once, and assemble the node's status from the responses."""
-        deadline, api = Deadline(seconds), self._api
+        deadline = Deadline(seconds)
+        api = self._api
         paths = {key: api.path(key) for key in FACTS if key in api.table}
         body_by_path = {}
         for path in dict.fromkeys(paths.values()):
@@ -261,7 +269,8 @@ def _read_vote_flags(api: AdminApi, members: Sequence[Any]) -> list[Any]:
     Go's ``omitempty`` and proto3 omit ``false``. But a wrong pointer also finds nothing, so a
     missing field is an error unless another member has ``true``.
     """
-    flags, lookup_error = [], None
+    flags = []
+    lookup_error = None
     for member in members:
         try:
             flags.append(api.pick("member_votes", member))

@@ -187,13 +187,11 @@ def _wait_for_transfer(nodes: SnaketronNodes, change: _Change, recipient: str) -
     deadline = time.monotonic() + nodes.timeout
     while not change.done(view := nodes.observe()):
         if time.monotonic() > deadline:
-            leader_text = (
-                f"node {leader} is the leader"
-                if (leader := leader_of(view))
-                else "there is no leader"
-            )
+            leader = leader_of(view)
+            leader_text = f"node {leader} is the leader" if leader else "there is no leader"
             raise Transient(
-                f"Cannot {change.what}: {recipient} reported success, but {leader_text}. {LOOK_AGAIN}"
+                f"Cannot {change.what}: {recipient} reported success, but {leader_text}. "
+                f"{LOOK_AGAIN}"
             )
         time.sleep(_LEADER_POLL_SECONDS)
 
@@ -214,8 +212,8 @@ def _fetch_raft_id(nodes: SnaketronNodes, address: str, action: str) -> str:
         return raft_id
     reason = status if isinstance(status, str) else f"{address} did not report one"
     raise Transient(
-        f"Cannot {action}: the node's Raft ID is unknown ({reason}; {nodes.rows(address)}). Wait for "
-        "the node to register, then retry"
+        f"Cannot {action}: the node's Raft ID is unknown ({reason}; {nodes.rows(address)}). Wait "
+        "for the node to register, then retry"
     )
 
 
@@ -245,11 +243,14 @@ def _make(
         view = nodes.observe()
         if attempts.unclear and change.done(view):
             return
-        deciding_address = decides or find(leader_of(view), view)[1]
+        deciding_address = decides
+        if not deciding_address:
+            _, deciding_address = find(leader_of(view), view)
         if deciding_address in attempts.lacking:
             raise ChangeRefused(
-                f"Cannot {change.what}: {deciding_address} does not implement {change.call.method}. "
-                "Deploy a SnakeTron version that does (docs/servers/snaketron.md), then try again"
+                f"Cannot {change.what}: {deciding_address} does not implement "
+                f"{change.call.method}. Deploy a SnakeTron version that does "
+                "(docs/servers/snaketron.md), then try again"
             ) from None
         raise
 

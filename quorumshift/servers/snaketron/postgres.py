@@ -283,15 +283,15 @@ def translated(
             )
         case NoTls():
             return MissingResource(
-                f"{database} does not accept TLS. Enable TLS on the database, or set database.tls = "
-                "off if the network is trusted"
+                f"{database} does not accept TLS. Enable TLS on the database, or set database.tls "
+                "= off if the network is trusted"
             )
         case _:
             detail = error if isinstance(error, NotPostgres | pg8000.native.Error) else ""
             return MissingResource(
                 f"{database} did not return a valid PostgreSQL response "
-                f"({str(detail)[:_MAX_ERROR_CHARS] or type(error).__name__}). Check host and port in the "
-                "secret"
+                f"({str(detail)[:_MAX_ERROR_CHARS] or type(error).__name__}). Check host and port "
+                "in the secret"
             )
 
 
@@ -304,8 +304,8 @@ def _translate_server_error(
     text = f"{str(fields.get('M') or 'no message')[:_MAX_ERROR_CHARS]}, {code or 'no code'}"
     if code == _WRONG_PASSWORD:
         return SignInRefused(
-            f"{database} rejected the username and password, even after the secret was reloaded. Fix "
-            "the secret or wait for its rotation to finish, then try again"
+            f"{database} rejected the username and password, even after the secret was reloaded. "
+            "Fix the secret or wait for its rotation to finish, then try again"
         )
     if code[:2] in _PERMANENT_SQLSTATE_CLASSES:
         advice = _ADVICE_BY_SQLSTATE.get(code) or _ADVICE_BY_SQLSTATE_CLASS.get(code[:2])

@@ -178,9 +178,9 @@ class Table:
         """Return a warning for each row whose ID differs from what the node at its address
         reports."""
         return tuple(
-            f"The servers table lists {status.address} as node {row_id}, but the node at that address "
-            f"reports ID {status.raft_id}. Wait 30 s for the row's heartbeat to expire. If it keeps "
-            "being updated, check whether two servers share the address."
+            f"The servers table lists {status.address} as node {row_id}, but the node at that "
+            f"address reports ID {status.raft_id}. Wait 30 s for the row's heartbeat to expire. If "
+            "it keeps being updated, check whether two servers share the address."
             for status in statuses
             if status.raft_id
             for row_id in self.ids(status.address)
@@ -291,15 +291,15 @@ def _infer_members(
         if status.extended:
             if status.term:
                 warnings.append(
-                    f"{status.address} (node {status.raft_id}) did not report whether it is a voter. "
-                    "Wait for it to receive the member list."
+                    f"{status.address} (node {status.raft_id}) did not report whether it is a "
+                    "voter. Wait for it to receive the member list."
                 )
             continue
         if not (raft_id := poll.raft_id(status)):
             table_ids = ", ".join(poll.table.ids(status.address)) or "none"
             warnings.append(
-                f"The Raft ID of {status.address} is unknown, because its SnakeTron version does not "
-                "report one. Wait until the servers table has exactly one ID for that address "
+                f"The Raft ID of {status.address} is unknown, because its SnakeTron version does "
+                "not report one. Wait until the servers table has exactly one ID for that address "
                 f"(currently: {table_ids})."
             )
             continue
@@ -337,9 +337,9 @@ def _describe_unlisted_leaders(poll: Round, members: Sequence[RaftMember]) -> li
     """Return a warning for each node that leads and is not in the member list."""
     member_ids = {member.raft_id for member in members}
     return [
-        f"{status.address} (node {status.raft_id}, term {status.term}) claims to be the leader, but is not "
-        "in the other nodes' member list. It either formed a separate cluster or has not yet "
-        "detected its removal. If this persists, stop the node."
+        f"{status.address} (node {status.raft_id}, term {status.term}) claims to be the leader, "
+        "but is not in the other nodes' member list. It either formed a separate cluster or has "
+        "not yet detected its removal. If this persists, stop the node."
         for status in poll.statuses
         if member_ids and status.leads and status.raft_id not in member_ids
     ]
@@ -354,8 +354,8 @@ def _describe_duplicate_ids(poll: Round) -> list[str]:
             status.address for status in poll.statuses if status.raft_id == raft_id
         )
         warnings.append(
-            f"{addresses} both claim to be node {raft_id}, but IDs must be unique. Find out which one is "
-            "the real member, and stop the other."
+            f"{addresses} both claim to be node {raft_id}, but IDs must be unique. Find out which "
+            "one is the real member, and stop the other."
         )
     return warnings
 

@@ -339,7 +339,9 @@ class Membership:
         log.info("starting etcd with members %s", ", ".join(start.members))
         failures = 0
         while True:
-            started_at, alone, self._alone = clock(), self._alone, False
+            started_at = clock()
+            alone = self._alone
+            self._alone = False
             exit_code = await self.etcd.run(start, alone=alone)
             if self._alone:  # restart_alone() stopped etcd
                 continue
@@ -376,10 +378,10 @@ class Membership:
                 while True:
                     if leader := await self._view.find_leader(None):
                         try:
-                            fetch = self._gateway.members
-                            return (
-                                await fetch(leader.address, _QUERY_TIMEOUT_SECONDS, confirmed=True)
-                            ).members
+                            response = await self._gateway.members(
+                                leader.address, _QUERY_TIMEOUT_SECONDS, confirmed=True
+                            )
+                            return response.members
                         except NoAnswer:
                             self._view.doubt(leader)
         return None
@@ -415,7 +417,8 @@ class Membership:
         the cluster still has a quorum, or the snapshot can't be restored."""
         if self.has_data:
             raise Conflict("this task already has cluster data")
-        task, self._restoring = self._task, True
+        task = self._task
+        self._restoring = True
         start = Start({task.address: self.etcd.name}, f"restored-{task.node}")
         file = task.directory / "snapshot.db"
         try:
