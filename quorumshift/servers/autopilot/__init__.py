@@ -45,7 +45,7 @@ class AutopilotKind(ServerKind):
     title: str
     """The product's name in a sentence."""
     defaults: Mapping[str, Any]
-    """See ``ConfigExtension.defaults``."""
+    """Default values for configuration keys, such as ``raft.port``."""
     oldest: tuple[int, int]
     """The oldest supported release."""
     transfers_from: tuple[int, int]
@@ -55,16 +55,16 @@ class AutopilotKind(ServerKind):
     join: str
     """The path that makes a member join another server."""
     leave = ""
-    """The path that makes a server leave the gossip pool and exit; empty: there is none."""
+    """The path that makes a server leave the gossip pool and exit, or empty if there is none."""
     snapshot: str
     """The path of a snapshot."""
     rights: str
-    """The token that the functions need, for a sentence."""
+    """Describes the ACL token that the Lambda functions need, for use in messages."""
     rights_test: tuple[str, str]
     """The method and path of a call that changes nothing, and needs the rights that reads and the
     confirming write do not."""
     tables: tuple[Table, ...]
-    """What the copies are compared by."""
+    """The listings that are compared to check that all servers have the same data."""
     filters_listings = False
     """Whether a token with :attr:`rights` may get empty listings, instead of a refusal."""
     whole_snapshots_from = (0, 0)
@@ -90,14 +90,14 @@ class AutopilotKind(ServerKind):
         }
         return ConfigExtension(exclusive=exclusive, defaults=self.defaults, check=self._check)
 
-    def _check(self, configuration: Configuration, origin: ConfigSource) -> None:
+    def _check(self, configuration: Configuration, source: ConfigSource) -> None:
         raft = configuration.raft
         if raft.voters != "all":
-            origin.refuse(
+            source.refuse(
                 "raft.voters", f'must be "all", because every {self.title} server is a voter'
             )
         if LEARNERS in raft.without:
-            origin.refuse("raft.without", f'can only contain "{TRANSFER}" for {self.title}')
+            source.refuse("raft.without", f'can only contain "{TRANSFER}" for {self.title}')
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         from quorumshift.servers.autopilot.control import AutopilotRaft

@@ -20,10 +20,12 @@ if TYPE_CHECKING:
     from quorumshift.servers.autopilot.nodes import Agent
 
 Version = tuple[int, ...]
-_LONGEST_STEP = 2
-_FEWEST_EXPECTED = 3
-_EXPECT = re.compile(r"bootstrap[-_]expect\W+(\d+)", re.IGNORECASE)
-_ALONE = re.compile(r"(?<!\S)--?(bootstrap|dev)(=true)?(?!\S)|\bbootstrap\"?\s*[:=]\s*true")
+_MAX_MINOR_VERSION_STEP = 2
+_MIN_BOOTSTRAP_EXPECT = 3
+_BOOTSTRAP_EXPECT = re.compile(r"bootstrap[-_]expect\W+(\d+)", re.IGNORECASE)
+_SINGLE_NODE_OPTION = re.compile(
+    r"(?<!\S)--?(bootstrap|dev)(=true)?(?!\S)|\bbootstrap\"?\s*[:=]\s*true"
+)
 _OWN_CLUSTER = "so new tasks could form a separate cluster"
 _EXPECT_ALL = "set bootstrap_expect to the cluster size on every server"
 UNBLOCK = "remove the path from http_config.block_endpoints"
@@ -33,102 +35,118 @@ _RESTRICTIONS = {
     "too many concurrent connections": "raise limits.http_max_conns_per_client",
     "rate limit exceeded": "raise limits.request_limits",
 }
-"""Words of a refusal → its remedy. No token would help."""
+"""Maps a phrase in an error response to its fix. No ACL token would avoid these errors."""
 
 
 def read_version(text: str) -> Version | None:
-    """The numbers with which a version or an image tag begins; ``None``: it is no version."""
-    found = re.match(r"v?(\d+\.\d+(\.\d+)?)", text)
-    return tuple(map(int, found[1].split("."))) if found else None
+    """Parse the numbers at the start of a version or image tag, or return ``None``."""
+    match = re.match(r"v?(\d+\.\d+(\.\d+)?)", text)
+    return tuple(map(int, match[1].split("."))) if match else None
 
 
 def dotted(version: Version) -> str:
-    """The version as it is written."""
     return ".".join(map(str, version))
 
 
-def skips(one: Version, other: Version) -> bool:
-    """Whether the two are known to be too far apart to run in one cluster."""
-    return one[0] == other[0] and abs(one[1] - other[1]) > _LONGEST_STEP
+def skips(version: Version, other: Version) -> bool:
+    """Whether two versions are known to be too far apart to run in one cluster."""
+    return version[0] == other[0] and abs(version[1] - other[1]) > _MAX_MINOR_VERSION_STEP
 
 
 def judge_container(
     kind: AutopilotKind, container: Mapping[str, Any], serving: Mapping[str, Any]
 ) -> Iterator[Finding]:
-    """See ``ServerKind.judge_container``. Files inside an image cannot be seen here."""
-    if version := _official_version(kind, container):
-        yield _judge_version(kind, version, _official_version(kind, serving) or version)
-    variables = (f"{one['name']}={one.get('value')}" for one in container.get("environment") or ())
+    """Check a container definition for an unsupported version change, and for bootstrap options
+    that could start a separate cluster. Files inside the image can't be checked.
+
+    ``serving`` is the container definition that it replaces.
+    """
+    if version := _parse_official_version(kind, container):
+        yield _check_version_change(
+            kind, version, _parse_official_version(kind, serving) or version
+        )
+    variables = (
+        f"{variable['name']}={variable.get('value')}"
+        for variable in container.get("environment") or ()
+    )
     command = " ".join((*(container.get("entryPoint") or ()), *(container.get("command") or ())))
     text = " ".join((command, *variables))
-    if alone := _ALONE.search(text):
+    if single_node_option := _SINGLE_NODE_OPTION.search(text):
         fix = f"remove that option, and {_EXPECT_ALL}"
-        yield Finding("bootstrap", f"the container sets {alone[0]}, {_OWN_CLUSTER}", fix)
-    elif few := [n for n in map(int, _EXPECT.findall(text)) if 0 < n < _FEWEST_EXPECTED]:
-        yield Finding("bootstrap", f"bootstrap_expect is {few[0]}, {_OWN_CLUSTER}", _EXPECT_ALL)
+        yield Finding(
+            "bootstrap", f"the container sets {single_node_option[0]}, {_OWN_CLUSTER}", fix
+        )
+    elif low_counts := [
+        n for n in map(int, _BOOTSTRAP_EXPECT.findall(text)) if 0 < n < _MIN_BOOTSTRAP_EXPECT
+    ]:
+        yield Finding(
+            "bootstrap", f"bootstrap_expect is {low_counts[0]}, {_OWN_CLUSTER}", _EXPECT_ALL
+        )
 
 
-def _official_version(kind: AutopilotKind, container: Mapping[str, Any]) -> Version | None:
-    """The tag of any other image may count something else."""
+def _parse_official_version(kind: AutopilotKind, container: Mapping[str, Any]) -> Version | None:
+    """Return the version in an official image's tag. Other images may have their own numbering."""
     official = rf"(?:(?:.*/)?(?:hashicorp|library)/)?{kind.name}:(.+)"
-    found = re.fullmatch(official, container.get("image") or "")
-    return read_version(found[1]) if found else None
+    match = re.fullmatch(official, container.get("image") or "")
+    return read_version(match[1]) if match else None
 
 
-def _judge_version(kind: AutopilotKind, new: Version, old: Version) -> Finding:
-    seen = f"{kind.title} {dotted(new)}" + ("" if new == old else f" (from {dotted(old)})")
+def _check_version_change(kind: AutopilotKind, new: Version, old: Version) -> Finding:
+    """Check that ``new`` may replace ``old``. A finding without a fix means that it may."""
+    summary = f"{kind.title} {dotted(new)}" + ("" if new == old else f" (from {dotted(old)})")
     notes = "read HashiCorp's upgrade notes for both versions"
     if new < kind.oldest:
-        return Finding("version", seen, f"use {dotted(kind.oldest)} or later")
+        return Finding("version", summary, f"use {dotted(kind.oldest)} or later")
     if new[:2] < old[:2]:
         fix = "restore a snapshot of the older version into a new cluster instead"
-        return Finding("version", f"{seen} is a downgrade", fix)
+        return Finding("version", f"{summary} is a downgrade", fix)
     if skips(new, old):
-        fix = f"deploy {old[0]}.{old[1] + _LONGEST_STEP} first"
-        return Finding("version", f"{seen} is a jump of more than two releases", fix)
+        fix = f"deploy {old[0]}.{old[1] + _MAX_MINOR_VERSION_STEP} first"
+        return Finding("version", f"{summary} is a jump of more than two releases", fix)
     if new[0] != old[0] or new < old[: len(new)]:
         return Finding(
-            "version", f"{seen} may not be a supported version change", notes, unsure=True
+            "version", f"{summary} may not be a supported version change", notes, unsure=True
         )
-    return Finding("version", seen)
+    return Finding("version", summary)
 
 
 def warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[str, str]:
-    """Judge running members: what was seen → what to do. None of it stops a deployment, because
-    only a deployment can change it."""
-    found = {}
-    fewest = max(_FEWEST_EXPECTED, len(agents) / 2)
-    if few := [one.address for one in agents if 0 < one.expects < fewest]:
-        seen = f"bootstrap or a low bootstrap_expect is set on {comma_list(few)}, {_OWN_CLUSTER}"
-        found[seen] = _EXPECT_ALL
-    if staying := [one.address for one in agents if not one.leaves]:
-        found[f"leave_on_terminate is disabled on {comma_list(staying)}"] = (
+    """Map each risky setting of the running servers to its fix. These problems don't block a
+    deployment, because only a deployment can fix them."""
+    fixes = {}
+    min_expect = max(_MIN_BOOTSTRAP_EXPECT, len(agents) / 2)
+    if low_expect := [agent.address for agent in agents if 0 < agent.expects < min_expect]:
+        problem = f"bootstrap or a low bootstrap_expect is set on {comma_list(low_expect)}, {_OWN_CLUSTER}"
+        fixes[problem] = _EXPECT_ALL
+    if not_leaving := [agent.address for agent in agents if not agent.leaves]:
+        fixes[f"leave_on_terminate is disabled on {comma_list(not_leaving)}"] = (
             "enable leave_on_terminate. Otherwise a stopped server remains a voter, and its "
             "replacement cannot join the gossip pool under the same name for up to two minutes"
         )
-    if keyless := [one.address for one in agents if one.version < kind.whole_snapshots_from]:
-        found[
+    if keyless := [agent.address for agent in agents if agent.version < kind.whole_snapshots_from]:
+        fixes[
             f"snapshots from {comma_list(keyless)} do not include the keyring that encrypts "
             "variables"
         ] = (
             f"upgrade to {dotted(kind.whole_snapshots_from)} or later. Until then, back up the "
             "server/keystore directory, which is needed to read restored variables"
         )
-    if len(versions := sorted({one.version for one in agents})) > 1:
-        seen = f"the servers run different versions: {comma_list(map(dotted, versions))}"
-        found[seen] = "finish this upgrade before starting another"
-    return found
+    if len(versions := sorted({agent.version for agent in agents})) > 1:
+        problem = f"the servers run different versions: {comma_list(map(dotted, versions))}"
+        fixes[problem] = "finish this upgrade before starting another"
+    return fixes
 
 
 def restriction(response: JsonResponse) -> str:
-    """Name the option, other than the ACLs, with which a server has refused a request, and the
-    remedy; empty: there is none."""
+    """Return the fix if a server rejected a request because of an option other than its ACLs.
+    Otherwise, return an empty string."""
     if response.status < HTTPStatus.BAD_REQUEST:
         return ""
-    return next((why for words, why in _RESTRICTIONS.items() if words in response.message), "")
+    return next((fix for phrase, fix in _RESTRICTIONS.items() if phrase in response.message), "")
 
 
 def blocked(agent: Agent, paths: Iterable[str]) -> list[str]:
-    """Those of these paths that the server's ``block_endpoints`` refuses."""
-    whole = (f"/v1/{re.split('[?{]', path)[0]}" for path in paths)
-    return [path for path in whole if path.startswith(agent.blocks)]
+    """Return the paths that the server's ``block_endpoints`` option rejects, with the ``/v1/``
+    prefix and without queries or placeholders."""
+    full_paths = (f"/v1/{re.split('[?{]', path)[0]}" for path in paths)
+    return [path for path in full_paths if path.startswith(agent.blocks)]

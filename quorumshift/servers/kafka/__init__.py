@@ -92,17 +92,21 @@ class Kafka(ServerKind):
         return find_ports(environments)
 
     def may_use_only_peer_port(self, environment: Mapping[str, str]) -> bool:
+        """Whether the node may be only a controller, which has no listener on ``raft.port``."""
         from quorumshift.servers.kafka.revisions import read_settings
 
         return "broker" not in read_settings(environment).get("PROCESS_ROLES", "")
 
     def has_alternative_to_volume(self, container: Mapping[str, Any]) -> bool:
+        """Whether the node is only a broker, which can use ``raft.kafka.empty_disk`` instead."""
         from quorumshift.servers.containers import read_variables
         from quorumshift.servers.kafka.revisions import read_settings
 
         return read_settings(read_variables(container)).get("PROCESS_ROLES") == "broker"
 
     def replaces_preset(self, tasks: int, variables: Collection[str]) -> bool:
+        """Whether to use this dialect instead of the Kafka preset. The dialect needs one task per
+        service, and KRaft rather than ZooKeeper."""
         return tasks == 1 and not any(name.endswith("_ZOOKEEPER_CONNECT") for name in variables)
 
     def may_lose_disk(self, settings: Settings) -> bool:

@@ -49,16 +49,17 @@ from quorumshift.servers.kafka.model import (
     Server,
 )
 
-_SECONDS = 3.0
+_CONNECTION_SECONDS = 3.0
 """The time limit for one connection, with all of its requests."""
 _LISTING_SECONDS = 6.0
-"""The same for one that lists partitions. A Lambda function decodes them on a fraction of a CPU."""
+"""The time limit for a connection that lists partitions, which a Lambda function decodes on a
+fraction of a CPU."""
 _ADVERTISED_SECONDS = 1.0
 """Short, because a firewall may drop these connections, and the guard can't act on a slow poll."""
 _UNKNOWN_TOPIC, _TOPIC_DENIED, _CLUSTER_DENIED = 3, 29, 31
 _TOPIC, _NODE = 2, 4
 """The resource types of DescribeConfigs."""
-_MINIMUM = "min.insync.replicas"
+_MIN_ISR_KEY = "min.insync.replicas"
 _FETCH_TIMEOUT = "controller.quorum.fetch.timeout.ms"
 _AUTHORIZER = "authorizer.class.name"
 _METADATA_DIR = "metadata.log.dir"
@@ -77,27 +78,29 @@ class KafkaClient:
     def contact(self, address: str) -> Contact:
         """Find a node's broker listener, or else its controller listener, and read the quorum."""
         try:
-            return self._contact_at(address, endpoint(address, self.broker_port)[1])
-        except NotSent as first:
-            if isinstance(first, Untrusted) or has_port(address):
+            return self._probe_listener(address, endpoint(address, self.broker_port)[1])
+        except NotSent as broker_error:
+            if isinstance(broker_error, Untrusted) or has_port(address):
                 raise
             try:
-                return self._contact_at(address, self.controller_port)
-            except CallFailed as second:
-                raise type(second)(f"{first}, and {second}") from None
+                return self._probe_listener(address, self.controller_port)
+            except CallFailed as controller_error:
+                raise type(controller_error)(f"{broker_error}, and {controller_error}") from None
 
-    def _contact_at(self, address: str, port: int) -> Contact:
+    def _probe_listener(self, address: str, port: int) -> Contact:
+        """Identify the listener on a port, and read the quorum through it. Only a broker listener
+        offers the Metadata API."""
         with self.open(address, port) as connection:
             apis = {api.api_key for api in connection.call(ApiVersionsRequest(version=0)).api_keys}
             if DescribeQuorumRequest.API_KEY not in apis:
                 raise Unusable("it isn't running Kafka 3.3 or later in KRaft mode")
             if MetadataRequest.API_KEY not in apis:
                 return Contact(address, port, False, quorum=_read_quorum(connection))
-            cluster = _describe_topics(connection, ()).cluster_id
+            cluster_id = _describe_topics(connection, ()).cluster_id
             try:
-                return Contact(address, port, True, cluster, _read_quorum(connection))
+                return Contact(address, port, True, cluster_id, _read_quorum(connection))
             except TimedOut:  # a broker holds the request until it finds an active controller
-                return Contact(address, port, True, cluster)
+                return Contact(address, port, True, cluster_id)
 
     def read_server(self, contact: Contact, guesses: Iterable[Collection[int]]) -> Server:
         """Read a node's ID and settings.
@@ -124,7 +127,7 @@ class KafkaClient:
             topics = [topic for topic in topics if topic.error_code != _UNKNOWN_TOPIC]
             for topic in topics:
                 _require_success(topic.error_code, "Describe", f"topic {topic.name}")
-            minimums = _read_minimums(connection, [topic.name for topic in topics])
+            minimums = _read_min_isr(connection, [topic.name for topic in topics])
             partitions = [
                 Partition(
                     topic.name,
@@ -138,7 +141,7 @@ class KafkaClient:
                 if topic.name in minimums
                 for partition in topic.partitions
             ]
-            if any(len(each.in_sync) < len(each.replicas) for each in partitions):
+            if any(len(partition.in_sync) < len(partition.replicas) for partition in partitions):
                 partitions = list(_omit_added_replicas(connection, partitions))
         advertised = {broker.node_id: (broker.host, broker.port) for broker in response.brokers}
         return Metadata(frozenset(advertised), partitions, advertised)
@@ -147,13 +150,17 @@ class KafkaClient:
         """Return the brokers whose advertised addresses accept a connection. This sends nothing,
         because a wrong address must not receive our credentials."""
         pool = ThreadPoolExecutor(max_workers=len(advertised) or 1)
-        attempts = {pool.submit(_accepts_connection, *at): node for node, at in advertised.items()}
+        attempts = {
+            pool.submit(_accepts_connection, *target): node for node, target in advertised.items()
+        }
         finished, _ = wait(attempts, _ADVERTISED_SECONDS)
         pool.shutdown(wait=False)  # a socket's timeout doesn't cover its DNS lookup
         return {attempts[attempt] for attempt in finished if attempt.result()}
 
     @contextlib.contextmanager
-    def open(self, address: str, port: int, seconds: float = _SECONDS) -> Iterator[Connection]:
+    def open(
+        self, address: str, port: int, seconds: float = _CONNECTION_SECONDS
+    ) -> Iterator[Connection]:
         """Connect and log in. During a rotation, a node may accept only the previous password."""
         is_controller = port == self.controller_port
         mechanism = self.options.choose_mechanism(controller=is_controller)
@@ -163,8 +170,8 @@ class KafkaClient:
         logins = self.access.known.logins
         for login in logins:
             deadline = Deadline(seconds)
-            with connect(endpoint(address)[0], port, _SECONDS, security) as opened:
-                connection = Connection(opened, port, deadline)
+            with connect(endpoint(address)[0], port, _CONNECTION_SECONDS, security) as sock:
+                connection = Connection(sock, port, deadline)
                 try:
                     if login.username and mechanism != NO_SASL:
                         connection.authenticate(mechanism, login, key)
@@ -191,11 +198,11 @@ def _accepts_connection(host: str, port: int) -> bool:
 
 def _read_quorum(connection: Connection) -> Quorum | None:
     """Return the quorum, or ``None`` from a standby controller or during an election."""
-    data = DescribeQuorumRequest.TopicData
-    wanted = data(
-        topic_name="__cluster_metadata", partitions=[data.PartitionData(partition_index=0)]
+    topic_type = DescribeQuorumRequest.TopicData
+    metadata_topic = topic_type(
+        topic_name="__cluster_metadata", partitions=[topic_type.PartitionData(partition_index=0)]
     )
-    response = connection.call(DescribeQuorumRequest(version=1, topics=[wanted]))
+    response = connection.call(DescribeQuorumRequest(version=1, topics=[metadata_topic]))
     _require_permission(response.error_code, "Describe", "the cluster")
     log = next((log for topic in response.topics for log in topic.partitions), None)
     if response.error_code or log is None or log.error_code:
@@ -203,31 +210,36 @@ def _read_quorum(connection: Connection) -> Quorum | None:
     # A node that lost its disk is listed twice. A voter's entry counts, or else the newest one.
     observers = sorted(log.observers, key=lambda replica: replica.last_caught_up_timestamp)
     replicas = (*observers, *log.current_voters)
-    times = {replica.replica_id: replica.last_caught_up_timestamp for replica in replicas}
-    if (now := times.get(log.leader_id, -1)) < 0:
+    caught_up_at = {replica.replica_id: replica.last_caught_up_timestamp for replica in replicas}
+    if (now := caught_up_at.get(log.leader_id, -1)) < 0:
         return None
     return Quorum(
         log.leader_id,
         log.leader_epoch,
         frozenset(voter.replica_id for voter in log.current_voters),
-        {node_id: now - at if at >= 0 else math.inf for node_id, at in times.items()},
+        {
+            node_id: now - timestamp if timestamp >= 0 else math.inf
+            for node_id, timestamp in caught_up_at.items()
+        },
     )
 
 
 def _describe_server(connection: Connection, contact: Contact, result: Any) -> Server:
-    values = {entry.name: entry.value or "" for entry in result.configs}
-    is_broker = values.get("process.roles") != "controller"
+    """Build a ``Server`` from a node's DescribeConfigs result. If an authorizer could hide topics
+    from us, also read which topics the broker stores."""
+    settings = {entry.name: entry.value or "" for entry in result.configs}
+    is_broker = settings.get("process.roles") != "controller"
     if is_broker and not contact.serves_clients:
         raise Unusable("its broker isn't accepting connections on raft.port")
-    may_hide_topics = is_broker and values.get(_AUTHORIZER) != ""
-    directories = values.get("log.dirs") or values.get("log.dir", "")
+    may_hide_topics = is_broker and settings.get(_AUTHORIZER) != ""
+    directories = settings.get("log.dirs") or settings.get("log.dir", "")
     return Server(
         int(result.resource_name),
         is_broker,
         split_paths(directories),
-        int(values.get(_FETCH_TIMEOUT) or FETCH_TIMEOUT_MS),
+        int(settings.get(_FETCH_TIMEOUT) or FETCH_TIMEOUT_MS),
         _read_stored_topics(connection) if may_hide_topics else frozenset(),
-        values.get(_METADATA_DIR, ""),
+        settings.get(_METADATA_DIR, ""),
     )
 
 
@@ -238,9 +250,9 @@ def _read_stored_topics(connection: Connection) -> frozenset[str]:
     return frozenset(topic.name for directory in response.results for topic in directory.topics)
 
 
-def _read_minimums(connection: Connection, topics: Collection[str]) -> dict[str, int]:
+def _read_min_isr(connection: Connection, topics: Collection[str]) -> dict[str, int]:
     """Return each topic's ``min.insync.replicas``, unless the topic has just been deleted."""
-    results = _describe_configs(connection, _TOPIC, topics, (_MINIMUM,))
+    results = _describe_configs(connection, _TOPIC, topics, (_MIN_ISR_KEY,))
     values = dict.fromkeys(topics, "")
     for result in results:
         if result.error_code == _UNKNOWN_TOPIC:
@@ -251,7 +263,7 @@ def _read_minimums(connection: Connection, topics: Collection[str]) -> dict[str,
             values[result.resource_name] = entry.value or ""
     for topic, value in values.items():
         if not value.isdecimal():
-            raise Unusable(f"it didn't return {_MINIMUM} for topic {topic}")
+            raise Unusable(f"it didn't return {_MIN_ISR_KEY} for topic {topic}")
     return {topic: int(value) for topic, value in values.items()}
 
 
@@ -261,7 +273,9 @@ def _omit_added_replicas(
     """Leave out the replicas that a reassignment is copying, because their brokers are healthy. If
     the controller can't list them, they count as out of sync."""
     response = connection.call(
-        ListPartitionReassignmentsRequest(version=0, timeout_ms=int(_SECONDS * 1000), topics=None)
+        ListPartitionReassignmentsRequest(
+            version=0, timeout_ms=int(_CONNECTION_SECONDS * 1000), topics=None
+        )
     )
     adding = {
         (topic.name, partition.partition_index): set(partition.adding_replicas)
@@ -275,6 +289,7 @@ def _omit_added_replicas(
 
 
 def _describe_topics(connection: Connection, names: Iterable[str] | None) -> Any:
+    """Request the metadata of the named topics, or of all topics if ``names`` is ``None``."""
     topic = MetadataRequest.MetadataRequestTopic
     topics = None if names is None else [topic(name=name) for name in names]
     return connection.call(
@@ -283,11 +298,11 @@ def _describe_topics(connection: Connection, names: Iterable[str] | None) -> Any
 
 
 def _describe_configs(
-    connection: Connection, kind: int, names: Iterable[str], keys: Collection[str]
+    connection: Connection, resource_type: int, names: Iterable[str], keys: Collection[str]
 ) -> Any:
     resource = DescribeConfigsRequest.DescribeConfigsResource
     resources = [
-        resource(resource_type=kind, resource_name=name, configuration_keys=list(keys))
+        resource(resource_type=resource_type, resource_name=name, configuration_keys=list(keys))
         for name in names
     ]
     return connection.call(DescribeConfigsRequest(version=2, resources=resources)).results

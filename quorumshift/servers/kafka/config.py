@@ -40,9 +40,9 @@ class KafkaOptions:
         return self.sasl_mechanism
 
 
-def _check(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_service_per_node(configuration: Configuration, source: ConfigSource) -> None:
     if configuration.pooled:
-        origin.refuse(
+        source.refuse(
             "cluster.services",
             "must list one ECS service for each Kafka node, because every node needs its own "
             f"node.id and data directory ({PAGE})",
@@ -56,5 +56,5 @@ KEYS = ConfigExtension(
         "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": BROKER_PORT, "raft.peer_port": CONTROLLER_PORT},
-    check=_check,
+    check=_check_service_per_node,
 )

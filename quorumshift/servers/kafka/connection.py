@@ -19,7 +19,7 @@ from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from quorumshift.adapters.access import NodeCredentials
 from quorumshift.adapters.connection import LONGEST_TEXT, CallFailed, Deadline, awaiting_reply
 
-_MOST_BYTES = 32 << 20
+_MAX_RESPONSE_BYTES = 32 << 20
 """A partition takes about 50 bytes."""
 _MALFORMED = (KafkaError, struct.error, LookupError)
 
@@ -39,12 +39,12 @@ class WrongPassword(Denied):
 class Connection:
     """An open connection. Its methods raise ``CallFailed``."""
 
-    def __init__(self, opened: socket.socket, port: int, deadline: Deadline) -> None:
-        self._socket = opened
+    def __init__(self, sock: socket.socket, port: int, deadline: Deadline) -> None:
+        self._socket = sock
         self._port = port
         self._deadline = deadline
         self._protocol = KafkaProtocol(
-            client_id="quorumshift", receive_message_max_bytes=_MOST_BYTES
+            client_id="quorumshift", receive_message_max_bytes=_MAX_RESPONSE_BYTES
         )
 
     def call(self, request: Any) -> Any:

@@ -26,20 +26,20 @@ from quorumshift.servers.kafka.model import (
 from quorumshift.servers.kafka.view import build_view
 from quorumshift.servers.statuses import view_if_unqueryable
 
-_SOURCES = 2
+_METADATA_SOURCE_COUNT = 2
 """How many brokers are asked for the partitions. Each responds from its own cache, which can be
 stale, so a replica counts as in sync only if both list it."""
 _T = TypeVar("_T")
 
 
 class KafkaNodes:
-    """Implements ``ports.RaftControl``, without any changes."""
+    """Implements ``ports.RaftControl`` for reading only. It refuses every membership change."""
 
     def __init__(self, client: KafkaClient, dialect: Capabilities) -> None:
         self.dialect = dialect
         self._client = client
         self._last_ids: dict[str, list[int]] = {}
-        """Tried first, because a node logs each request for another node's ID."""
+        """Each address's last ID. Tried first: a node logs each request for another node's ID."""
 
     def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
         """Report whether each task is ready, and whether it may stop."""
@@ -52,50 +52,71 @@ class KafkaNodes:
         return build_view(replace(cluster, wrong_addresses=wrong_addresses), tasks)
 
     def _find_wrong_addresses(self, cluster: Cluster, tasks: Sequence[Task]) -> dict[int, str]:
-        """Test the replacements' advertised addresses. If no broker's address accepts a connection,
-        the guard has no route to them, which says nothing about the new version."""
+        """Return the replacement brokers' advertised addresses that accept no connection, by node
+        ID.
+
+        If no broker's address accepts a connection, return nothing: the guard has no route to them,
+        which says nothing about the new version.
+        """
         advertised = cluster.metadata.advertised if cluster.metadata else {}
         servers = (cluster.servers.get(task.address) for task in tasks if task.unproven)
-        new = {server.node_id for server in servers if server} & advertised.keys()
-        if not (new and (reachable := self._client.find_reachable(advertised))):
+        replacement_ids = {server.node_id for server in servers if server} & advertised.keys()
+        if not (replacement_ids and (reachable := self._client.find_reachable(advertised))):
             return {}
-        return {node_id: "{}:{}".format(*advertised[node_id]) for node_id in new - reachable}
+        return {
+            node_id: "{}:{}".format(*advertised[node_id]) for node_id in replacement_ids - reachable
+        }
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """The same without ECS, so no task is known to have a volume."""
-        return self.observe_tasks([Task("", at, Colour.BLUE, ready=True) for at in addresses])
+        """Observe the nodes without task details from ECS, so none is known to have a volume."""
+        return self.observe_tasks(
+            [Task("", address, Colour.BLUE, ready=True) for address in addresses]
+        )
 
     def read_cluster(self, addresses: Sequence[str], locked: Collection[str] = ()) -> Cluster:
-        """Query the nodes. The ``locked`` ones were in the cluster before any replacement."""
+        """Read the quorum, then each node's ID and settings, and then the partitions.
+
+        ``locked`` has the addresses of the nodes that were in the cluster before any replacement.
+        """
         failures: dict[str, Failure] = {}
-        contacts = _ask_each(self._client.contact, addresses, failures)
-        failures |= _find_strangers(contacts, locked)
-        contacts = _without(contacts, failures)
+        contacts = _query_nodes(self._client.contact, addresses, failures)
+        failures |= _find_foreign_brokers(contacts, locked)
+        contacts = _omit_addresses(contacts, failures)
         quorum = _choose_quorum(contacts.values())
         if quorum is None:
             leaderless = Failure("no active controller was found, so the KRaft quorum may be lost")
             return Cluster(failures=failures | dict.fromkeys(contacts, leaderless))
         ids = sorted(quorum.lag_ms)
 
-        def read_server(at: str) -> Server:
-            return self._client.read_server(contacts[at], (self._last_ids.get(at, []), ids))
+        def read_server(address: str) -> Server:
+            return self._client.read_server(
+                contacts[address], (self._last_ids.get(address, []), ids)
+            )
 
-        servers = _ask_each(read_server, list(contacts), failures)
-        self._last_ids = {at: [server.node_id] for at, server in servers.items()}
+        servers = _query_nodes(read_server, list(contacts), failures)
+        self._last_ids = {address: [server.node_id] for address, server in servers.items()}
         for server in servers.values():
             if server.node_id == quorum.leader:
                 quorum = replace(quorum, fetch_timeout_ms=server.fetch_timeout_ms)
-        waiting = _rank_sources(servers, quorum, locked)
-        stored = frozenset[str]().union(*(servers[at].stored_topics for at in waiting))
+        sources = _rank_metadata_sources(servers, quorum, locked)
+        stored_topics = frozenset[str]().union(
+            *(servers[address].stored_topics for address in sources)
+        )
 
-        def read_metadata(at: str) -> Metadata:
-            return self._client.read_metadata(contacts[at], stored)
+        def read_metadata(address: str) -> Metadata:
+            return self._client.read_metadata(contacts[address], stored_topics)
 
-        found = _ask_each(read_metadata, waiting[:_SOURCES], failures)
-        if len(found) < _SOURCES:  # one broken broker must not block its own replacement
-            found |= _ask_each(read_metadata, waiting[_SOURCES : _SOURCES + 1], failures)
-        metadata = reduce(_merge_metadata, found.values()) if found else None
-        return Cluster(_without(servers, failures), failures, quorum, metadata)
+        responses = _query_nodes(read_metadata, sources[:_METADATA_SOURCE_COUNT], failures)
+        if (
+            len(responses) < _METADATA_SOURCE_COUNT
+        ):  # one broken broker must not block its own replacement
+            responses |= _query_nodes(
+                read_metadata,
+                sources[_METADATA_SOURCE_COUNT : _METADATA_SOURCE_COUNT + 1],
+                failures,
+            )
+        metadata = reduce(_merge_metadata, responses.values()) if responses else None
+        return Cluster(_omit_addresses(servers, failures), failures, quorum, metadata)
 
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         raise ChangeRefused("quorumshift never changes the members of a Kafka cluster")
@@ -103,10 +124,11 @@ class KafkaNodes:
     admit = promote = transfer = remove = _refuse
 
 
-def _ask_each(
+def _query_nodes(
     read: Callable[[str], _T], addresses: Sequence[str], failures: dict[str, Failure]
 ) -> dict[str, _T]:
-    """Return the results by address, and add the other addresses to ``failures``."""
+    """Call ``read`` for all addresses in parallel. Return the successful results by address, and
+    add the errors to ``failures``."""
 
     def attempt(address: str) -> _T | Failure:
         try:
@@ -126,20 +148,22 @@ def _ask_each(
     return results
 
 
-def _without(found: Mapping[str, _T], addresses: Collection[str]) -> dict[str, _T]:
-    return {address: value for address, value in found.items() if address not in addresses}
+def _omit_addresses(by_address: Mapping[str, _T], addresses: Collection[str]) -> dict[str, _T]:
+    return {address: value for address, value in by_address.items() if address not in addresses}
 
 
-def _find_strangers(contacts: Mapping[str, Contact], locked: Collection[str]) -> dict[str, Failure]:
+def _find_foreign_brokers(
+    contacts: Mapping[str, Contact], locked: Collection[str]
+) -> dict[str, Failure]:
     """Find the brokers whose cluster ID differs from that of most locked brokers."""
     ids = {address: contact.cluster for address, contact in contacts.items() if contact.cluster}
     sizes = Counter(ids.values())
     locks = Counter(cluster for address, cluster in ids.items() if address in locked)
-    ours = max(sizes, key=lambda cluster: (locks[cluster], sizes[cluster]), default="")
+    expected_id = max(sizes, key=lambda cluster: (locks[cluster], sizes[cluster]), default="")
     return {
-        address: Failure(f"its cluster ID is {cluster} instead of {ours}")
+        address: Failure(f"its cluster ID is {cluster} instead of {expected_id}")
         for address, cluster in ids.items()
-        if cluster != ours
+        if cluster != expected_id
     }
 
 
@@ -150,11 +174,14 @@ def _choose_quorum(contacts: Collection[Contact]) -> Quorum | None:
     return max(quorums, key=lambda quorum: (len(quorum.voters), quorum.epoch), default=None)
 
 
-def _rank_sources(
+def _rank_metadata_sources(
     servers: Mapping[str, Server], quorum: Quorum, locked: Collection[str]
 ) -> list[str]:
-    """Return the brokers with current metadata. A replacement comes first, because its metadata
-    can't be from before its own restart."""
+    """Return the addresses of the brokers to ask for metadata, best first.
+
+    Caught-up brokers come first. Among them, a replacement (which has no lock) is preferred,
+    because its metadata can't be from before its own restart.
+    """
     ranked = sorted(
         (not quorum.is_caught_up(server.node_id), address in locked, address)
         for address, server in servers.items()

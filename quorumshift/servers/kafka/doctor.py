@@ -27,13 +27,13 @@ def check_nodes(
     """Return a group of checks for each node, and one for the cluster."""
     if options.change:
         raise InvalidRequest("--change is not supported for Kafka, because the guard only reads")
-    table, controller_port = KafkaOptions(), CONTROLLER_PORT
+    kafka_options, controller_port = KafkaOptions(), CONTROLLER_PORT
     if options.api:
         raft = load_raft(options.api)
         if not isinstance(raft.options, KafkaOptions):
             raise InvalidRequest(f'--api: set raft.dialect = "kafka" in {options.api} ({PAGE})')
-        table, controller_port = raft.options, raft.peer_port
-    client = KafkaClient(nodes.port, controller_port, table, access)
+        kafka_options, controller_port = raft.options, raft.peer_port
+    client = KafkaClient(nodes.port, controller_port, kafka_options, access)
     cluster = KafkaNodes(client, dialect).read_cluster(nodes.addresses)
     rules = Rules(cluster)
     groups = [_check_node(address, cluster, rules) for address in nodes.addresses]
@@ -41,6 +41,7 @@ def check_nodes(
 
 
 def _check_node(address: str, cluster: Cluster, rules: Rules) -> Group:
+    """Check that a node is ready and, if so, that it could restart without interrupting writes."""
     checks = Checklist(address)
     if failure := cluster.failures.get(address):
         fix = (
@@ -50,18 +51,19 @@ def _check_node(address: str, cluster: Cluster, rules: Rules) -> Group:
         checks.fail("ready", failure.why, fix)
         return checks.group()
     server = cluster.servers[address]
-    unready = rules.explain_unready(server)
-    ready = f"{'broker' if server.is_broker else 'controller'} {server.node_id} is in sync"
+    unready_reason = rules.explain_unready(server)
+    ready_text = f"{'broker' if server.is_broker else 'controller'} {server.node_id} is in sync"
     fix = "wait for the node to catch up, or check its logs"
-    checks.require(not unready, "ready", unready or ready, fix)
-    if not unready:
-        needed = rules.explain_outage(server.node_id)
+    checks.require(not unready_reason, "ready", unready_reason or ready_text, fix)
+    if not unready_reason:
+        outage = rules.explain_outage(server.node_id)
         fix = "bring the other replicas and controllers back in sync"
-        checks.require(not needed, "restart", needed or "the cluster can spare this node", fix)
+        checks.require(not outage, "restart", outage or "the cluster can spare this node", fix)
     return checks.group()
 
 
 def _check_cluster(cluster: Cluster, rules: Rules) -> Group:
+    """Check that all controllers are caught up, and warn about risky settings."""
     checks = Checklist("cluster")
     if quorum := cluster.quorum:
         caught_up = sum(map(quorum.is_caught_up, quorum.voters))

@@ -16,24 +16,29 @@ def find_ports(environments: Iterable[Mapping[str, str]]) -> dict[str, int]:
     """Return ``port`` and ``peer_port``. A client listener is preferred to the inter-broker one,
     because the guard tests the advertised address of the listener that it uses."""
     brokers, controllers = [], []
-    for values in map(read_settings, environments):
+    for settings in map(read_settings, environments):
         ports = {
             name: int(port)
-            for name, host, port in _LISTENER.findall(values.get("LISTENERS", ""))
+            for name, host, port in _LISTENER.findall(settings.get("LISTENERS", ""))
             if host not in _LOOPBACK
         }
-        controlling = re.findall(r"[\w-]+", values.get("CONTROLLER_LISTENER_NAMES", "CONTROLLER"))
-        controllers.append([ports.pop(name) for name in controlling if name in ports])
-        internal = ports.pop(values.get("INTER_BROKER_LISTENER_NAME", ""), None)
-        brokers.append([*ports.values(), internal] if internal else [*ports.values()])
+        controller_names = re.findall(
+            r"[\w-]+", settings.get("CONTROLLER_LISTENER_NAMES", "CONTROLLER")
+        )
+        controllers.append([ports.pop(name) for name in controller_names if name in ports])
+        inter_broker_port = ports.pop(settings.get("INTER_BROKER_LISTENER_NAME", ""), None)
+        brokers.append(
+            [*ports.values(), inter_broker_port] if inter_broker_port else [*ports.values()]
+        )
     return {
-        "port": _choose_common(brokers, BROKER_PORT),
-        "peer_port": _choose_common(controllers, CONTROLLER_PORT),
+        "port": _choose_common_port(brokers, BROKER_PORT),
+        "peer_port": _choose_common_port(controllers, CONTROLLER_PORT),
     }
 
 
-def _choose_common(ports_by_node: Sequence[Sequence[int]], usual: int) -> int:
-    """Return a port on which all nodes with such a listener listen, preferably the usual one."""
+def _choose_common_port(ports_by_node: Sequence[Sequence[int]], default: int) -> int:
+    """Return a port that all nodes share, ignoring nodes without ports. ``default`` is both the
+    first choice and the fallback."""
     nodes = [ports for ports in ports_by_node if ports]
-    candidates = (usual, *(port for ports in nodes for port in ports))
-    return next((port for port in candidates if all(port in ports for ports in nodes)), usual)
+    candidates = (default, *(port for ports in nodes for port in ports))
+    return next((port for port in candidates if all(port in ports for ports in nodes)), default)

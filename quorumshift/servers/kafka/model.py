@@ -73,7 +73,8 @@ class Failure(NamedTuple):
 
 
 class Partition(NamedTuple):
-    """One partition. ``replicas`` omits those that a reassignment is still copying."""
+    """One partition. ``replicas`` omits those that a reassignment is still copying, and ``minimum``
+    is the topic's ``min.insync.replicas``."""
 
     topic: str
     number: int

@@ -15,19 +15,21 @@ def find_unreachable_leaders(metadata: Metadata) -> frozenset[int]:
     """Return the brokers whose followers have dropped out of every partition that they lead, but
     still replicate with other brokers. With only one follower, either side may be at fault."""
     followers: dict[int, set[int]] = defaultdict(set)
-    reached = {NO_LEADER}
-    groups = set()
+    reachable_leaders = {NO_LEADER}
+    in_sync_sets = set()
     for partition in metadata.partitions:
         leader = partition.leader
         followers[leader].update(partition.replicas)
         if {*partition.in_sync, *partition.disputed} != {leader}:
-            reached.add(leader)
+            reachable_leaders.add(leader)
         if leader != NO_LEADER:
-            groups.add(frozenset(partition.in_sync))
+            in_sync_sets.add(frozenset(partition.in_sync))
 
     def is_unreachable(leader: int) -> bool:
         running = (followers[leader] & metadata.brokers) - {leader}
-        replicating = {node for group in groups if len(group - {leader}) > 1 for node in group}
+        replicating = {
+            node for group in in_sync_sets if len(group - {leader}) > 1 for node in group
+        }
         return len(running) > 1 and running <= replicating
 
-    return frozenset(filter(is_unreachable, followers.keys() - reached))
+    return frozenset(filter(is_unreachable, followers.keys() - reachable_leaders))

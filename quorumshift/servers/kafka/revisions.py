@@ -42,23 +42,26 @@ def find_log_dirs(container: Mapping[str, Any]) -> tuple[str, ...]:
 def judge(
     settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
 ) -> Iterator[Finding]:
-    """Yield the problems. ``volumes`` are the container's persistent mount points."""
-    values = read_settings(read_variables(container))
-    yield from _judge_storage(values, volumes, empty_disk=settings.raft_options.empty_disk)
-    yield from _judge_listener(values, settings)
+    """Yield the problems with a container's storage and listener settings. ``volumes`` are its
+    persistent mount points."""
+    kafka_settings = read_settings(read_variables(container))
+    yield from _check_storage(kafka_settings, volumes, empty_disk=settings.raft_options.empty_disk)
+    yield from _check_listener(kafka_settings, settings)
 
 
-def _judge_storage(
-    values: Mapping[str, str], volumes: Collection[str], *, empty_disk: bool
+def _check_storage(
+    kafka_settings: Mapping[str, str], volumes: Collection[str], *, empty_disk: bool
 ) -> Iterator[Finding]:
+    """Check that the data directories are on a persistent volume. ``empty_disk`` exempts
+    broker-only nodes."""
     name = "Kafka storage"
-    roles = values.get("PROCESS_ROLES")
+    roles = kafka_settings.get("PROCESS_ROLES")
     if empty_disk and roles == "broker":
         return
-    directories = values.get("LOG_DIRS") or values.get("LOG_DIR")
-    if metadata := values.get("METADATA_LOG_DIR"):
+    directories = kafka_settings.get("LOG_DIRS") or kafka_settings.get("LOG_DIR")
+    if metadata_dir := kafka_settings.get("METADATA_LOG_DIR"):
         has_partitions = directories and roles != "controller"
-        directories = f"{directories},{metadata}" if has_partitions else metadata
+        directories = f"{directories},{metadata_dir}" if has_partitions else metadata_dir
     fix = "set KAFKA_LOG_DIRS to a directory on the persistent volume"
     if not volumes:
         if empty_disk:  # otherwise the guard's own check of the disk fails
@@ -74,18 +77,20 @@ def _judge_storage(
         yield Finding(name, f"{directories} is not on a persistent volume", fix)
 
 
-def _judge_listener(values: Mapping[str, str], settings: Settings) -> Iterator[Finding]:
+def _check_listener(kafka_settings: Mapping[str, str], settings: Settings) -> Iterator[Finding]:
+    """Check that the node listens on the port that the guard uses, and that the guard has the TLS
+    and SASL settings that the listener requires."""
     name = "Kafka listener"
     key, port = "raft.port", settings.raft_port
-    if values.get("PROCESS_ROLES") == "controller":
+    if kafka_settings.get("PROCESS_ROLES") == "controller":
         key, port = "raft.peer_port", settings.raft_peer_port
-    listeners = values.get("LISTENERS", "")
+    listeners = kafka_settings.get("LISTENERS", "")
     if not (listener := re.search(rf"([\w-]+)://[^,]*:{port}\b", listeners)):
         if listeners:
             problem = f"KAFKA_LISTENERS has no listener on port {port}"
             yield Finding(name, problem, f"set {key} to the listener's port", unsure=True)
         return
-    mapping = values.get("LISTENER_SECURITY_PROTOCOL_MAP", "")
+    mapping = kafka_settings.get("LISTENER_SECURITY_PROTOCOL_MAP", "")
     protocol = dict(re.findall(r"([\w-]+):(\w+)", mapping)).get(listener[1]) or listener[1]
     missing = []
     if protocol in ("SSL", "SASL_SSL") and settings.raft_tls == TLS_OFF:

@@ -1,7 +1,10 @@
 """Decides whether each Kafka node is ready, and whether it may stop.
 
-The rules follow Strimzi's ``KafkaQuorumCheck`` and ``KafkaAvailability``. A node's complaint is
-about that node alone, so that the guard can tell which one to replace.
+The rules follow Strimzi's ``KafkaQuorumCheck`` and ``KafkaAvailability``. A node is reported as
+unhealthy only for its own problems, so that the guard can tell which node to replace.
+
+A task *claims* the node ID that it reports. An *unclaimed* ID belongs to a voter or a replica, but
+no readable task reports it.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from quorumshift.domain.cluster.storage import NodeData, is_on_volume
 from quorumshift.servers.kafka.model import NO_LEADER, Cluster, Failure, Partition, Server
 from quorumshift.servers.kafka.replication import find_unreachable_leaders
 
-_MOST_TOPICS = 20
+_MAX_LISTED_TOPICS = 20
 """How many topics a warning names."""
 _UNKNOWN_COPIES = "it may hold the only copy of a partition"
 _NO_VOLUME = "its log.dirs isn't on a persistent volume"
@@ -54,7 +57,8 @@ def _explain_unreadable(cluster: Cluster) -> tuple[str, ...]:
 
 
 def _find_misplaced(cluster: Cluster, tasks: Sequence[Task]) -> dict[str, str]:
-    """Compare brokers with brokers, and controllers with controllers, whose storage may differ."""
+    """Find the nodes whose data directories are in the wrong place, with a reason for each address.
+    Brokers and controllers are compared separately, because their storage may differ."""
     by_role: dict[bool, dict[str, tuple[str, ...]]] = {True: {}, False: {}}
     for address, server in cluster.servers.items():
         by_role[server.is_broker][address] = server.vital_dirs
@@ -79,8 +83,9 @@ class Rules:
         self._misplaced = _find_misplaced(cluster, tasks)
 
     def report(self, task: Task) -> MemberStatus | None:
-        """Return a task's report, or ``None`` if it didn't respond and nothing depends on it."""
-        leads = False
+        """Report whether a task is ready and whether it's safe to stop. Return ``None`` if it
+        didn't respond and nothing depends on it."""
+        is_leader = False
         if server := self._cluster.servers.get(task.address):
             unready = self.explain_unready(server)
             data_loss = ""
@@ -91,32 +96,36 @@ class Rules:
                 has_volume = is_on_volume(server.log_dirs, task.volumes)
                 risk = task.explain_data_move(server.log_dirs) if has_volume else _NO_VOLUME
                 data_loss = self._explain_data_loss([server.node_id], risk)
-            needed = data_loss or self.explain_outage(server.node_id)
-            leads = self._quorum is not None and server.node_id == self._quorum.leader
+            stop_risk = data_loss or self.explain_outage(server.node_id)
+            is_leader = self._quorum is not None and server.node_id == self._quorum.leader
         else:
             failure = self._cluster.failures[task.address]
             unready = failure.why
-            data_loss = self._explain_unread_data_loss(task)
-            needed = self._explain_unread_needed(task, failure, data_loss)
-            if not (failure.responded or needed):
+            data_loss = self._explain_unreadable_data_loss(task)
+            stop_risk = self._explain_unreadable_stop_risk(task, failure, data_loss)
+            if not (failure.responded or stop_risk):
                 return None
-        if unready and needed:  # the guard shows only the complaint of a node that has one
-            unready = f"{unready}. It is not safe to stop: {needed}"
+        if unready and stop_risk:  # the guard shows only unhealthy_reason if both are set
+            unready = f"{unready}. It is not safe to stop: {stop_risk}"
         report = MemberStatus(
             raft_id=task.address,
             term=0,
-            leader=task.address if leads else None,
+            leader=task.address if is_leader else None,
             last_index=0,
             applied_index=0,
             unhealthy_reason=unready and f"is not ready: {unready}",
-            needed=needed and f"is not safe to stop: {needed}",
+            needed=stop_risk and f"is not safe to stop: {stop_risk}",
             loses_data=bool(data_loss),
-            cannot_leave=leads,  # otherwise the guard would sort by availability zone first
+            cannot_leave=is_leader,  # otherwise the guard would sort by availability zone first
         )
         if not (server and server.is_broker):
             return report
-        single = (each.name for each in self._hosted[server.node_id] if len(each.replicas) == 1)
-        return add_places(report, task, NodeData(server.log_dirs, next(single, "")))
+        unreplicated = (
+            partition.name
+            for partition in self._hosted[server.node_id]
+            if len(partition.replicas) == 1
+        )
+        return add_places(report, task, NodeData(server.log_dirs, next(unreplicated, "")))
 
     def explain_unready(self, server: Server) -> str:
         """Return why a node isn't ready, or an empty string."""
@@ -141,26 +150,35 @@ class Rules:
                 f"no follower can replicate from broker {node_id}. Check its advertised "
                 "inter-broker address, certificate and security group"
             )
-        hosted = (each for each in self._hosted[node_id] if each.leader not in self._unreachable)
-        if behind := [each.name for each in hosted if node_id not in each.in_sync]:
-            return f"broker {node_id} is out of sync for partition {_list_names(behind)}"
+        hosted = (
+            partition
+            for partition in self._hosted[node_id]
+            if partition.leader not in self._unreachable
+        )
+        if behind := [partition.name for partition in hosted if node_id not in partition.in_sync]:
+            return f"broker {node_id} is out of sync for partition {_format_names(behind)}"
         return ""
 
     def explain_outage(self, node_id: int) -> str:
         """Return why stopping a node would interrupt writes, or an empty string."""
         return self._explain_quorum_loss(node_id) or self._explain_write_loss(node_id)
 
-    def _explain_unread_needed(self, task: Task, failure: Failure, data_loss: str) -> str:
-        """A task that we can't read may be any node that no other task has claimed. One without a
-        lock is a replacement that never became ready, which must not block its own rollback."""
+    def _explain_unreadable_stop_risk(self, task: Task, failure: Failure, data_loss: str) -> str:
+        """Return why a task that we can't read isn't safe to stop, or an empty string.
+
+        The task may be any unclaimed node. If it has no lock, it's a replacement that never became
+        ready, which must not block its own rollback.
+        """
         if not task.locked_until:
             return ""
         if failure.denied:
             return "the guard can't check it"
         return data_loss or next(filter(None, map(self.explain_outage, self._unclaimed)), "")
 
-    def _explain_unread_data_loss(self, task: Task) -> str:
-        # Its log.dirs is unknown. If another broker's isn't on this task's volumes, assume neither.
+    def _explain_unreadable_data_loss(self, task: Task) -> str:
+        """Return why stopping a locked task that we can't read may lose data, or an empty
+        string."""
+        # Its log.dirs is unknown, so assume that it could be the same as any other broker's.
         brokers = [server for server in self._cluster.servers.values() if server.is_broker]
         keeps_data = bool(task.volumes) and all(
             is_on_volume(broker.log_dirs, task.volumes) for broker in brokers
@@ -169,21 +187,28 @@ class Rules:
         return self._explain_data_loss(self._unclaimed, risk) if task.locked_until else ""
 
     def _explain_data_loss(self, node_ids: Sequence[int], risk: str) -> str:
-        """``risk`` is why a task's replacement may start empty, and ``node_ids`` who it may be."""
+        """Return why replacing a task may lose a partition's only current copy, or an empty string.
+
+        ``node_ids`` are the IDs that the task may have. ``risk`` is why its replacement may start
+        without data, and is empty if the data will survive.
+        """
         if not risk:
             return ""
         if self._cluster.metadata is None:
             return f"{_UNKNOWN_COPIES}, and {risk}"
         for node_id in node_ids:
             hosted = self._hosted[node_id]
-            if only := [each.name for each in hosted if {*each.in_sync} <= {node_id}]:
+            if sole_copies := [
+                partition.name for partition in hosted if {*partition.in_sync} <= {node_id}
+            ]:
                 return (
-                    f"broker {node_id} has the only current copy of partition {_list_names(only)}, "
+                    f"broker {node_id} has the only current copy of partition {_format_names(sole_copies)}, "
                     f"and {risk}"
                 )
         return ""
 
     def _explain_quorum_loss(self, node_id: int) -> str:
+        """Return why the KRaft quorum can't spare this node, or an empty string."""
         quorum = self._quorum
         if not (quorum and node_id in quorum.voters and quorum.is_following(node_id)):
             return ""
@@ -196,33 +221,38 @@ class Rules:
         )
 
     def _explain_write_loss(self, node_id: int) -> str:
+        """Describe the partitions that would be below ``min.insync.replicas`` without this broker,
+        or return an empty string."""
         at_risk = [
-            each.name
-            for each in self._hosted[node_id]
-            if each.tolerates_restart and each.leader != NO_LEADER
-            if each.leader not in self._unreachable  # only that leader's replacement can fix it
-            if node_id in (*each.in_sync, *each.disputed)
-            if len({*each.in_sync} - {node_id}) < each.minimum
+            partition.name
+            for partition in self._hosted[node_id]
+            if partition.tolerates_restart and partition.leader != NO_LEADER
+            if partition.leader
+            not in self._unreachable  # only that leader's replacement can fix it
+            if node_id in (*partition.in_sync, *partition.disputed)
+            if len({*partition.in_sync} - {node_id}) < partition.minimum
         ]
         if not at_risk:
             return ""
         return (
-            f"without broker {node_id}, partition {_list_names(at_risk)} would be below "
+            f"without broker {node_id}, partition {_format_names(at_risk)} would be below "
             "min.insync.replicas"
         )
 
     def warn(self, tasks: Sequence[Task]) -> Iterator[tuple[str, str]]:
         """Yield each lasting risk, with what to do about it."""
-        if topics := {each.topic for each in self._partitions if not each.tolerates_restart}:
+        if topics := {
+            partition.topic for partition in self._partitions if not partition.tolerates_restart
+        }:
             yield (
                 "these topics have no replica to spare, so acks=all writes to them fail while one "
-                f"of their brokers restarts: {_list_names(topics, _MOST_TOPICS)}",
+                f"of their brokers restarts: {_format_names(topics, _MAX_LISTED_TOPICS)}",
                 "give them more replicas than min.insync.replicas. The guard doesn't wait for them",
             )
         if topics := set(self._find_single_copies(tasks)):
             yield (
                 "these topics have their only replica on a broker without a persistent volume: "
-                f"{_list_names(topics, _MOST_TOPICS)}",
+                f"{_format_names(topics, _MAX_LISTED_TOPICS)}",
                 "add replicas or delete the topics. Until then, deployments wait at that broker",
             )
         if self._quorum and majority(len(self._quorum.voters)) == len(self._quorum.voters):
@@ -237,13 +267,14 @@ class Rules:
             )
 
     def _find_single_copies(self, tasks: Sequence[Task]) -> Iterator[str]:
+        """Yield the topics with a partition whose only replica isn't on a persistent volume."""
         for task in tasks:
             server = self._cluster.servers.get(task.address)
             if server and not is_on_volume(server.log_dirs, task.volumes):
                 hosted = self._hosted[server.node_id]
-                yield from (each.topic for each in hosted if len(each.replicas) == 1)
+                yield from (partition.topic for partition in hosted if len(partition.replicas) == 1)
 
 
-def _list_names(names: Collection[str], most: int = 1) -> str:
-    shown = ", ".join(sorted(names)[:most])
-    return f"{shown} and {len(names) - most:,} more" if len(names) > most else shown
+def _format_names(names: Collection[str], limit: int = 1) -> str:
+    shown = ", ".join(sorted(names)[:limit])
+    return f"{shown} and {len(names) - limit:,} more" if len(names) > limit else shown

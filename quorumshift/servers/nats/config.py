@@ -16,15 +16,15 @@ META_GROUP = "_meta_"
 MANUAL = "docs/servers/nats.md"
 
 
-def _check(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_configuration(configuration: Configuration, source: ConfigSource) -> None:
     if not configuration.raft.secret:
-        origin.refuse(
+        source.refuse(
             "raft.secret",
             "is required, because NATS only reports its members to a system account user. Set it "
             f"to a secret that contains that user's username and password ({MANUAL})",
         )
     if configuration.raft.voters != "all":
-        origin.refuse("raft.voters", 'must be "all", because every JetStream server is a voter')
+        source.refuse("raft.voters", 'must be "all", because every JetStream server is a voter')
 
 
 KEYS = ConfigExtension(
@@ -33,7 +33,7 @@ KEYS = ConfigExtension(
         "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": CLIENT_PORT, "raft.peer_port": ROUTE_PORT},
-    check=_check,
+    check=_check_configuration,
     drafted=(
         'secret = "NAME/guard" # JSON with the username and password of a system account user',
     ),

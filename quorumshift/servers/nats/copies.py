@@ -1,6 +1,6 @@
 """Compares the copies of each stream and durable consumer, while clients write.
 
-NATS has no hash, and cannot report a copy as of an earlier sequence. But all sound copies pass
+NATS has no hash, and cannot report a copy as of an earlier sequence. But healthy copies pass
 through the same values of a few counters. So the servers are sampled several times, and two copies
 agree once the ranges of each counter overlap.
 
@@ -10,6 +10,8 @@ fourth has 0 in every sample, though its leader calls it current: it differs.
 
 A lagging replica fails the check if it makes no progress for three seconds even though NATS reports
 it as up to date.
+
+A *group* is a stream or consumer, identified by its title. An *odd* copy differs from the majority.
 """
 
 from __future__ import annotations
@@ -30,11 +32,12 @@ _REMEDY = (
 )
 
 
-class _Copy(NamedTuple):
-    """One copy in one sample.
+class _ReplicaSample(NamedTuple):
+    """The state of one replica at one moment.
 
-    ``counters``: ``None`` for one that may rightly differ now. ``content``: more is better.
-    ``unsettled``: why it may rightly be behind; empty: its leader and its server call it current.
+    ``counters`` are the values to compare, with ``None`` for any that may legitimately differ now.
+    ``content`` is higher for a replica with more data. ``unsettled`` is why the replica may
+    legitimately lag, and is empty if both its leader and its server report it as current.
     """
 
     counters: tuple[int | None, ...]
@@ -51,171 +54,230 @@ class _Verdict(Enum):
 
 
 class Samples:
-    """The samples of one comparison. ``moving``: whether streams that move count too.
-    ``earlier``: a poll of just before, which saves a sample under load."""
+    """Collects samples of all replicas for one comparison.
+
+    ``moving`` includes the streams that are being moved. ``earlier`` is a poll from just before,
+    which saves taking one sample under load.
+    """
 
     def __init__(
         self, servers: Sequence[Server], earlier: Sequence[Server] = (), *, moving: bool
     ) -> None:
-        self._addresses = {one.name: one.address for one in servers}
-        self._consumers = all(one.version >= COMPARES_CONSUMERS for one in servers)
+        self._addresses = {server.name: server.address for server in servers}
+        self._compares_consumers = all(server.version >= COMPARES_CONSUMERS for server in servers)
         self._readings: dict[str, Reading] = {}
-        self._moving, self.rounds = moving, 0
-        self.open: dict[str, dict[str, list[_Copy]]] = {
-            one.title: {} for server in servers for one in server.replicas if self._counts(one)
+        self._includes_moving, self.rounds = moving, 0
+        self.open: dict[str, dict[str, list[_ReplicaSample]]] = {
+            replica.title: {}
+            for server in servers
+            for replica in server.replicas
+            if self._should_compare(replica)
         }
-        """The groups whose copies have not agreed yet → address → its samples."""
+        """The samples of the groups whose copies haven't agreed yet, by title and then address."""
         if earlier:
-            self._record(earlier)
+            self._sample_open_groups(earlier)
         self.add(servers)
 
     def add(self, servers: Sequence[Server]) -> None:
-        """Take in one more sample, which was requested after the last one had arrived."""
+        """Add a sample, and stop tracking the groups whose copies now agree. The sample must have
+        been requested after the previous one arrived."""
         self.rounds += 1
-        for title, reading in self._record(servers).items():
-            if reading:
-                self._readings[title] = reading
+        for title, result in self._sample_open_groups(servers).items():
+            if result:
+                self._readings[title] = result
             else:
                 self._readings.pop(title, None)
-            if not (reading and (reading.differs or reading.unread)):
+            if not (result and (result.differs or result.unread)):
                 del self.open[title]
 
     def comparison(self) -> Comparison:
-        """Return the result. A majority that holds less than the odd copy decides nothing: it may
-        be two new replicas that stayed empty."""
-        what = "each stream's message count and sequence numbers"
-        if self._consumers:
-            what += ", and each durable consumer's acknowledgements"
+        """Return the result so far. If an odd copy has more data than the majority, all of the
+        group's copies are suspect, because the majority may be two new replicas that stayed empty.
+        """
+        subject = "each stream's message count and sequence numbers"
+        if self._compares_consumers:
+            subject += ", and each durable consumer's acknowledgements"
         else:
-            what += f" (comparing consumers requires NATS {dotted(COMPARES_CONSUMERS)} or later)"
-        doubtful = [title for title in self.open if self._odd_one_has_more(title)]
+            subject += f" (comparing consumers requires NATS {dotted(COMPARES_CONSUMERS)} or later)"
+        doubtful = [title for title in self.open if self._odd_copy_has_more_data(title)]
         titles = dict.fromkeys((*doubtful, *sorted(self._readings)))
-        found = compare(what, (self._readings[title] for title in titles), _REMEDY)
+        result = compare(subject, (self._readings[title] for title in titles), _REMEDY)
         if not doubtful:
-            return found
-        holders = {at for title in doubtful for at in self._readings[title].values}
-        return replace(found, majority=False, odd=tuple(sorted({*found.odd, *holders})), spare=())
+            return result
+        holders = {address for title in doubtful for address in self._readings[title].values}
+        return replace(result, majority=False, odd=tuple(sorted({*result.odd, *holders})), spare=())
 
     def can_spare(self, address: str) -> bool:
         """Whether this server's copies may be replaced: the others agree, and it leads no group in
         which it is odd or behind. A new replica is copied from the leader."""
         for title, samples in self.open.items():
             reading = self._readings[title]
-            if {*reading.odd, *reading.unread} != {address} or self._odd_one_has_more(title):
+            if {*reading.odd, *reading.unread} != {address} or self._odd_copy_has_more_data(title):
                 return False
             if address in samples and samples[address][-1].leads:
                 return False
         return True
 
-    def _odd_one_has_more(self, title: str) -> bool:
+    def _odd_copy_has_more_data(self, title: str) -> bool:
         reading, samples = self._readings[title], self.open[title]
         return any(
-            mine > theirs
+            odd_amount > majority_amount
             for odd in reading.odd
             for other in reading.values.keys() - reading.odd
-            for mine, theirs in zip(
+            for odd_amount, majority_amount in zip(
                 samples[odd][-1].content, samples[other][-1].content, strict=True
             )
         )
 
-    def _counts(self, replica: Replica) -> bool:
-        return replica.lasts and (self._consumers or not replica.consumer)
+    def _should_compare(self, replica: Replica) -> bool:
+        """Whether this is a stream, or a durable consumer on a version that can compare
+        consumers."""
+        return replica.lasts and (self._compares_consumers or not replica.consumer)
 
-    def _record(self, servers: Sequence[Server]) -> dict[str, Reading | None]:
-        answered = {one.name: one for one in servers if one.name in self._addresses}
+    def _sample_open_groups(self, servers: Sequence[Server]) -> dict[str, Reading | None]:
+        """Sample each group that hasn't agreed yet, and return the results by title."""
+        servers_by_name = {
+            replica.name: replica for replica in servers if replica.name in self._addresses
+        }
         groups: dict[str, dict[str, Replica]] = {title: {} for title in self.open}
-        for name, server in answered.items():
+        for name, server in servers_by_name.items():
             for one in server.replicas:
                 if (title := one.title) in groups:
                     groups[title][name] = one
-        return {title: self._read(title, copies, answered) for title, copies in groups.items()}
+        return {
+            title: self._sample_group(title, copies, servers_by_name)
+            for title, copies in groups.items()
+        }
 
-    def _read(
+    def _sample_group(
         self, title: str, copies: Mapping[str, Replica], servers: Mapping[str, Server]
     ) -> Reading | None:
-        """Add one group's sample, and judge all that it has. ``None``: it is left out."""
+        """Store a sample of each of a group's replicas, and compare all of its samples so far.
+
+        Return ``None`` to skip a group that has no replicas, or that is being moved (it has more
+        replicas than configured) unless ``moving`` was set. Both mappings are keyed by server name.
+        """
         silent = self._addresses.keys() - servers.keys()
-        led = next((one for name, one in copies.items() if one.leader == name), None)
-        if led and len(led.peers) >= led.wanted and not self._moving:
+        leader_replica = next(
+            (replica for name, replica in copies.items() if replica.leader == name), None
+        )
+        if (
+            leader_replica
+            and len(leader_replica.peers) >= leader_replica.wanted
+            and not self._includes_moving
+        ):
             return None
         # A server that has left the group may still report its old copy.
-        holders = {led.leader, *(one.name for one in led.peers)} if led else {*copies, *silent}
+        holders = (
+            {leader_replica.leader, *(peer.name for peer in leader_replica.peers)}
+            if leader_replica
+            else {*copies, *silent}
+        )
         samples, unread = self.open[title], {}
-        held = [one.messages for one in copies.values()]
+        all_messages = [replica.messages for replica in copies.values()]
         for name in sorted(holders & self._addresses.keys()):
-            at = self._addresses[name]
+            address = self._addresses[name]
             if name in copies:
-                copy = _copy(copies[name], held, name, _unsettled(servers[name], led))
-                samples.setdefault(at, []).append(copy)
+                copy = _build_sample(
+                    copies[name],
+                    all_messages,
+                    name,
+                    _explain_expected_lag(servers[name], leader_replica),
+                )
+                samples.setdefault(address, []).append(copy)
             else:
-                unread[at] = "did not respond" if name in silent else "has no replica yet"
-        read = {self._addresses[name] for name in holders & copies.keys()}
-        values, behind = _values({at: samples[at] for at in sorted(read)})
+                unread[address] = "did not respond" if name in silent else "has no replica yet"
+        sampled_addresses = {self._addresses[name] for name in holders & copies.keys()}
+        values, behind = _classify_replicas(
+            {address: samples[address] for address in sorted(sampled_addresses)}
+        )
         return Reading(title, values, unread | behind) if values or unread else None
 
 
-def _copy(replica: Replica, every: Sequence[Messages], server: str, unsettled: str) -> _Copy:
-    """``every``: what each copy of the stream holds."""
-    leads, held = replica.leader == server, replica.messages
+def _build_sample(
+    replica: Replica, all_messages: Sequence[Messages], server_name: str, unsettled: str
+) -> _ReplicaSample:
+    """Extract the counters by which a consumer's or stream's replica is compared. ``all_messages``
+    describes the stream's messages at each replica."""
+    leads, messages = replica.leader == server_name, replica.messages
     if progress := replica.progress:
         # Only the leader skips over messages that the stream has dropped.
-        dropped = max(one.first for one in every) - 1
+        dropped = max(other.first for other in all_messages) - 1
         acknowledged = max(progress.acknowledged, dropped)
         delivered = max(progress.delivered, dropped)
         text = f"acknowledged up to {acknowledged:,}, delivered up to {delivered:,}"
-        return _Copy((delivered, acknowledged), (delivered, acknowledged), text, leads, unsettled)
+        return _ReplicaSample(
+            (delivered, acknowledged), (delivered, acknowledged), text, leads, unsettled
+        )
     # A new replica may keep messages that the others have removed as acknowledged. Nothing is lost.
-    overdue = held.overdue or (held.count and held.first <= max(one.consumed for one in every))
+    overdue = messages.overdue or (
+        messages.count and messages.first <= max(other.consumed for other in all_messages)
+    )
     # A gap shows in the count if each write replaces a message, and else among the removed ones.
-    count = None if held.expiring else held.count
-    removed = None if overdue else held.last - held.count
-    text = f"{held.count:,} messages up to sequence {held.last:,}"
-    return _Copy((held.last, count, removed), (held.last, held.count), text, leads, unsettled)
+    count = None if messages.expiring else messages.count
+    removed = None if overdue else messages.last - messages.count
+    text = f"{messages.count:,} messages up to sequence {messages.last:,}"
+    return _ReplicaSample(
+        (messages.last, count, removed), (messages.last, messages.count), text, leads, unsettled
+    )
 
 
-def _unsettled(server: Server, led: Replica | None) -> str:
-    if led is None:
+def _explain_expected_lag(server: Server, leader_replica: Replica | None) -> str:
+    """Return why the replica on ``server`` may legitimately be behind, or an empty string."""
+    if leader_replica is None:
         return "has a replica with no leader"
-    if not led.consumer and len(led.peers) >= led.wanted:
+    if not leader_replica.consumer and len(leader_replica.peers) >= leader_replica.wanted:
         return "has a replica of a stream that is being moved"
-    lags = any(one.name == server.name and not one.current for one in led.peers)
+    lags = any(peer.name == server.name and not peer.current for peer in leader_replica.peers)
     return "is catching up" if lags or server.unready else ""
 
 
-def _values(samples: Mapping[str, Sequence[_Copy]]) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the values, in which copies that agree have one text, and why others have none."""
+def _classify_replicas(
+    samples: Mapping[str, Sequence[_ReplicaSample]],
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Compare each replica with those that have at least as much data.
+
+    Return two mappings by address: a description of the data, which is identical for replicas that
+    agree, and a reason for each replica that is too far behind to compare.
+    """
     values: dict[str, str] = {}
     unread: dict[str, str] = {}
-    for at in sorted(samples, key=lambda at: samples[at][-1].content, reverse=True):
-        own = samples[at]
-        verdicts = {other: _judge(own, samples[other]) for other in values}
-        if same := [other for other, one in verdicts.items() if one is _Verdict.SAME]:
-            values[at] = values[same[0]]
+    for address in sorted(samples, key=lambda address: samples[address][-1].content, reverse=True):
+        history = samples[address]
+        verdicts = {other: _judge(history, samples[other]) for other in values}
+        if matching := [other for other, verdict in verdicts.items() if verdict is _Verdict.SAME]:
+            values[address] = values[matching[0]]
         elif _Verdict.BEHIND in verdicts.values():
-            unread[at] = f"{own[-1].unsettled or 'is at a different position'}, with {own[-1].text}"
+            unread[address] = (
+                f"{history[-1].unsettled or 'is at a different position'}, with {history[-1].text}"
+            )
         else:
-            values[at] = own[-1].text
+            values[address] = history[-1].text
     return values, unread
 
 
-def _judge(one: Sequence[_Copy], other: Sequence[_Copy]) -> _Verdict:
-    """If the ranges of a counter do not overlap, the lower copy is behind or stands still."""
+def _judge(first: Sequence[_ReplicaSample], second: Sequence[_ReplicaSample]) -> _Verdict:
+    """Compare two replicas' samples. They agree if the ranges of each counter overlap.
+
+    Otherwise the lower replica is only behind, unless its counter has stalled even though NATS
+    reports the replica as current. Then the replicas differ.
+    """
     verdict = _Verdict.SAME
-    if one[-1].counters == other[-1].counters:
+    if first[-1].counters == second[-1].counters:
         return verdict
-    for index in range(len(one[0].counters)):
-        ranges = [[copy.counters[index] for copy in side] for side in (one, other)]
-        known = [[value for value in side if value is not None] for side in ranges]
-        if known != ranges:
+    for index in range(len(first[0].counters)):
+        ranges = [[copy.counters[index] for copy in side] for side in (first, second)]
+        comparable = [[value for value in side if value is not None] for side in ranges]
+        if comparable != ranges:
             continue
-        low, high = sorted(known, key=min)
+        low, high = sorted(comparable, key=min)
         if max(low) >= min(high):
             continue
-        still = len(low) > 1 and len(set(low)) == 1
-        settled = [not copy.unsettled for copy in (one if low is known[0] else other)]
-        if index == 0:  # the other counters mean nothing until this one has arrived
-            return _Verdict.DIFFERENT if still and all(settled) else _Verdict.BEHIND
-        if still and any(settled):  # under load a sound follower is not always current
+        is_stalled = len(low) > 1 and len(set(low)) == 1
+        settled = [not copy.unsettled for copy in (first if low is comparable[0] else second)]
+        if index == 0:  # the other counters mean nothing until the sequence has caught up
+            return _Verdict.DIFFERENT if is_stalled and all(settled) else _Verdict.BEHIND
+        if is_stalled and any(settled):  # under load a healthy follower is not always current
             return _Verdict.DIFFERENT
         verdict = _Verdict.BEHIND
     return verdict

@@ -1,4 +1,4 @@
-"""Checks the settings with which ECS or a removal would cost a NATS cluster its servers."""
+"""Checks for container settings that would make a NATS cluster lose servers."""
 
 from __future__ import annotations
 
@@ -11,29 +11,31 @@ from quorumshift.doctor.queries import Facts
 from quorumshift.doctor.service import read_definition
 
 _NEEDS_QUORUM = re.compile(r"/healthz(?!\S*js-enabled)")
-"""``js-server-only`` too needs a meta leader in 2.9 and 2.10."""
+"""Matches health checks that need a meta leader, as even ``js-server-only`` does in 2.9 and
+2.10."""
 _FIXED_NAME = re.compile(r"(?:^| )--?(?:n|name|server_name)[ =]+[\w.-]+(?: |$)")
 
 
 @check("voters")
 def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check the health check and the server's name in the revision that serves."""
+    """Check that the current revision's health check doesn't depend on the quorum and, with managed
+    membership, that its tasks don't share a server name."""
     definition = facts[read_definition].value
     if definition is None:
         return
-    for one in definition.containers:
-        if _NEEDS_QUORUM.search(one.health_command) and expected.raft.port in one.ports:
+    for container in definition.containers:
+        if _NEEDS_QUORUM.search(container.health_command) and expected.raft.port in container.ports:
             checks.fail(
-                f"health check of {one.name}",
+                f"health check of {container.name}",
                 "this check fails while a stream catches up, and fails on every node if the "
                 "quorum is lost. ECS then stops the tasks even if they are locked",
                 "deploy a revision whose health check requests /healthz?js-enabled-only=true",
             )
-    for one in definition.described.get("containerDefinitions") or ():
-        words = " ".join((*one.get("entryPoint", ()), *one.get("command", ())))
-        ports = {each.get("containerPort") for each in one.get("portMappings") or ()}
+    for container in definition.described.get("containerDefinitions") or ():
+        command = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
+        ports = {mapping.get("containerPort") for mapping in container.get("portMappings") or ()}
         managed = expected.configuration.membership != STATIC
-        if managed and expected.raft.port in ports and _FIXED_NAME.search(words):
+        if managed and expected.raft.port in ports and _FIXED_NAME.search(command):
             checks.fail(
                 "server name",
                 "the container command gives every task the same server name, but a removed "

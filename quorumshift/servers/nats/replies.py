@@ -34,11 +34,12 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Messages:
-    """What one copy of a stream holds. ``first``, ``last``: sequences. ``size``: in bytes.
+    """The messages in one copy of a stream. ``first`` and ``last`` are sequence numbers, and
+    ``size`` is in bytes.
 
-    ``expiring``: timers or acknowledgements remove messages, which each server does in its own
-    time. ``overdue``: this copy holds some that are older than ``max_age``. ``consumed``: up to
-    which sequence acknowledgements may have removed them, as far as this server knows.
+    ``expiring`` means that timers or acknowledgements remove messages, which each server does in
+    its own time. ``overdue`` means that this copy has messages older than ``max_age``. ``consumed``
+    is the highest sequence that acknowledgements may have removed, as far as this server knows.
     """
 
     count: int = 0
@@ -52,8 +53,8 @@ class Messages:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """How far one copy of a durable consumer is, in sequences of its stream. ``acknowledged``: its
-    ack floor."""
+    """A durable consumer's position, as stream sequence numbers. ``acknowledged`` is its ack
+    floor."""
 
     delivered: int = 0
     acknowledged: int = 0
@@ -69,7 +70,7 @@ class Room:
 
     @property
     def free(self) -> int:
-        """What a further stream may take."""
+        """The bytes available for another stream."""
         return max(0, self.limit - max(self.used, self.reserved))
 
 
@@ -77,11 +78,14 @@ class Room:
 class Replica:
     """One server's copy of a stream or consumer, each of which is a Raft group of its own.
 
-    ``consumer``: empty for the stream itself. ``wanted``: the configured number of replicas.
-    ``leader``: a server's name; empty: it knows none. ``peers``: the other members.
-    ``messages``: those of the stream. ``progress``: ``None`` unless it is a durable consumer.
-    ``tags``, ``max_bytes``, ``sealed``: of a stream's configuration. ``quota``: its account's limit
-    on its kind of storage, for all servers together.
+    ``consumer``: the consumer's name, or empty for the stream itself.
+    ``wanted``: the configured number of replicas.
+    ``leader``: the leading server's name, or empty if it's unknown.
+    ``peers``: the group's other members.
+    ``messages``: the stream's messages, even for a consumer.
+    ``progress``: set only for a durable consumer.
+    ``tags``, ``max_bytes``, ``sealed``: settings from a stream's configuration.
+    ``quota``: the account's limit on this kind of storage, across all servers.
     """
 
     account: str
@@ -100,7 +104,7 @@ class Replica:
 
     @property
     def lasts(self) -> bool:
-        """Whether it must be kept. An ephemeral consumer is made again by its client."""
+        """Whether this is a stream or a durable consumer. Clients recreate ephemeral consumers."""
         return not self.consumer or self.progress is not None
 
     @property
@@ -114,13 +118,17 @@ class Replica:
 class Server:
     """One server's own status.
 
-    ``process``: an id that changes at each start. ``routes``: those of the servers connected to it.
-    ``enabled``: whether it runs JetStream, which a removed server turns off. ``leader``, ``size``:
-    of the meta group, which holds the member list; 0: it is in none. ``peers``: the other members,
-    if it leads. ``unready``: why its own health check fails. ``position``: its term, last index and
-    applied index in the meta group; ``None``: its version does not report them.
-    ``tags``, ``unique_tag``: for placement; 2.9 does not report the second. ``room``: by whether it
-    is memory. ``temporary``: it has no ``store_dir``, so its files are on no volume.
+    ``process``: an ID that changes at each start.
+    ``routes``: the process IDs of the connected servers.
+    ``enabled``: whether it runs JetStream, which a removed server turns off.
+    ``leader``, ``size``: describe the meta group, which holds the member list. The size is 0 if the
+    server isn't in a meta group.
+    ``peers``: the other members, if this server leads.
+    ``unready``: why its own health check fails.
+    ``position``: its term, last index and applied index in the meta group, if it reports them.
+    ``tags``, ``unique_tag``: placement settings. NATS 2.9 doesn't report ``unique_tag``.
+    ``room``: its use of memory (key ``True``) and file storage (key ``False``).
+    ``temporary``: whether it lacks a ``store_dir``, so that its files aren't on a volume.
     """
 
     address: str
@@ -157,8 +165,8 @@ def raft_id_of(name: str) -> str:
 def read_server(
     address: str, jsz: Json, healthz: Json, routez: Json, raftz: Json | None = None
 ) -> Server:
-    """Read the replies of one server. Raises ``LookupError``, ``TypeError``, ``ValueError`` or
-    ``AttributeError`` for one that is not understood."""
+    """Parse one server's monitoring replies. A malformed reply raises ``LookupError``,
+    ``TypeError``, ``ValueError`` or ``AttributeError``."""
     server, data, health = jsz["server"], jsz["data"], healthz["data"]
     meta, config = data.get("meta_cluster") or {}, data.get("config") or {}
     accounts = ((raftz or {}).get("data") or {}).values()
@@ -167,14 +175,14 @@ def read_server(
         address=address,
         name=str(server["name"]),
         process=str(server["id"]),
-        routes=frozenset(str(one["remote_id"]) for one in routez["data"].get("routes") or ()),
+        routes=frozenset(str(route["remote_id"]) for route in routez["data"].get("routes") or ()),
         version=version_of(server["ver"]),
         cluster=str(server.get("cluster", "")),
         enabled=not data.get("disabled"),
         leader=str(meta.get("leader", "")),
         size=int(meta.get("cluster_size", 0)),
-        peers=_peers(meta),
-        replicas=tuple(_replicas(data)),
+        peers=_parse_peers(meta),
+        replicas=tuple(_parse_replicas(data)),
         unready="" if health["status"] == "ok" else str(health.get("error") or health["status"]),
         position=(int(log["term"]), int(log["pindex"]), int(log["applied"])) if log else None,
         tags=frozenset(server.get("tags") or ()),
@@ -189,17 +197,17 @@ def read_server(
     )
 
 
-def _replicas(jsz: Json) -> Iterator[Replica]:
+def _parse_replicas(jsz: Json) -> Iterator[Replica]:
     for account in jsz.get("account_details") or ():
         for detail in account.get("stream_detail") or ():
             consumers = detail.get("consumer_detail") or ()
-            stream = _stream(account, detail, _messages(detail, consumers, jsz["now"]))
+            stream = _parse_stream(account, detail, _parse_messages(detail, consumers, jsz["now"]))
             yield stream
             for consumer in consumers:
-                yield _consumer(stream, consumer, detail["config"]["retention"])
+                yield _parse_consumer(stream, consumer, detail["config"]["retention"])
 
 
-def _stream(account: Json, detail: Json, messages: Messages) -> Replica:
+def _parse_stream(account: Json, detail: Json, messages: Messages) -> Replica:
     config, group = detail["config"], detail.get("cluster") or {}
     storage = "memory" if config["storage"] == "memory" else "storage"
     limit = int(account.get(f"reserved_{storage}", 0))
@@ -209,7 +217,7 @@ def _stream(account: Json, detail: Json, messages: Messages) -> Replica:
         consumer="",
         wanted=max(1, int(config["num_replicas"])),
         leader=str(group.get("leader", "")),
-        peers=_peers(group),
+        peers=_parse_peers(group),
         in_memory=storage == "memory",
         messages=messages,
         tags=tuple(tag.lower() for tag in (config.get("placement") or {}).get("tags") or ()),
@@ -219,7 +227,8 @@ def _stream(account: Json, detail: Json, messages: Messages) -> Replica:
     )
 
 
-def _messages(stream: Json, consumers: Sequence[Json], now: str) -> Messages:
+def _parse_messages(stream: Json, consumers: Sequence[Json], now: str) -> Messages:
+    """Parse a stream's state, and work out which messages its retention policy may have removed."""
     config, state = stream["config"], stream["state"]
     count, first, last = (int(state[name]) for name in ("messages", "first_seq", "last_seq"))
     retention, max_age = config["retention"], config["max_age"] / 1e9
@@ -228,17 +237,17 @@ def _messages(stream: Json, consumers: Sequence[Json], now: str) -> Messages:
         age = datetime.fromisoformat(now) - datetime.fromisoformat(state["first_ts"])
         overdue = age.total_seconds() > max_age
     if retention != "limits":
-        floors = (int(one["ack_floor"]["stream_seq"]) for one in consumers)
+        floors = (int(consumer["ack_floor"]["stream_seq"]) for consumer in consumers)
         consumed = max(floors, default=last if retention == "interest" else 0)
     expiring = bool(retention != "limits" or max_age or config.get("allow_msg_ttl"))
     return Messages(count, first, last, int(state["bytes"]), expiring, overdue, consumed)
 
 
-def _consumer(stream: Replica, detail: Json, retention: str) -> Replica:
+def _parse_consumer(stream: Replica, detail: Json, retention: str) -> Replica:
     config, group = detail["config"], detail.get("cluster") or {}
     durable = bool(config.get("durable_name"))
     # nats-server, `ConsumerConfig.replicas`
-    inherited = stream.wanted if durable or retention != "limits" else 1
+    default_replicas = stream.wanted if durable or retention != "limits" else 1
     # Before its first delivery, only its leader knows at which sequence it begins.
     delivered, acknowledged = (
         int(detail[name]["stream_seq"]) if detail[name]["consumer_seq"] else 0
@@ -248,24 +257,24 @@ def _consumer(stream: Replica, detail: Json, retention: str) -> Replica:
         account=stream.account,
         stream=stream.stream,
         consumer=str(detail["name"]),
-        wanted=min(stream.wanted, int(config.get("num_replicas") or inherited)),
+        wanted=min(stream.wanted, int(config.get("num_replicas") or default_replicas)),
         leader=str(group.get("leader", "")),
-        peers=_peers(group),
+        peers=_parse_peers(group),
         in_memory=stream.in_memory or bool(config.get("mem_storage")),
         messages=stream.messages,
         progress=Progress(delivered, acknowledged) if durable else None,
     )
 
 
-def _peers(group: Json) -> tuple[Peer, ...]:
+def _parse_peers(group: Json) -> tuple[Peer, ...]:
     return tuple(
         Peer(
-            raft_id=str(one.get("peer") or raft_id_of(one["name"])),
-            name=str(one["name"]),
-            current=bool(one["current"]),
-            offline=bool(one.get("offline")),
-            silent=one["active"] / 1e9,
-            lag=int(one.get("lag", 0)),
+            raft_id=str(peer.get("peer") or raft_id_of(peer["name"])),
+            name=str(peer["name"]),
+            current=bool(peer["current"]),
+            offline=bool(peer.get("offline")),
+            silent=peer["active"] / 1e9,
+            lag=int(peer.get("lag", 0)),
         )
-        for one in group.get("replicas") or ()
+        for peer in group.get("replicas") or ()
     )

@@ -1,4 +1,4 @@
-"""Judges which versions of nats-server may run, and which may meet in one cluster."""
+"""Checks which versions of nats-server are supported, and which can run in the same cluster."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ Version = tuple[int, ...]
 OLDEST = (2, 9, 10)
 """The oldest version that the tests run."""
 _BRIDGES = {(2, 10): (2, 9, 22), (2, 15): (2, 14, 7)}
-"""A release that changed formats → the oldest version that knows them (NATS's upgrade guides). A
-stream that was moved from 2.9.10 to 2.10.27, or from 2.10.27 to 2.15.1, never arrived."""
+"""Maps each release that changed formats to the oldest version that can read them (NATS's upgrade
+guides). A stream that was moved from 2.9.10 to 2.10.27, or from 2.10.27 to 2.15.1, never arrived.
+"""
 COMPARES_CONSUMERS = (2, 10, 17)
 """From here on, all copies of a consumer report what they have stored (``server/consumer.go``)."""
 AIMS_LEADERSHIP = (2, 11)
@@ -28,35 +29,39 @@ _OFFICIAL = re.compile(r"(?:.*/)?nats:([^@]+)")
 
 
 def version_of(text: str) -> Version:
-    """Return the numbers that a version or an image's tag begins with; empty: there are none."""
-    found = re.match(r"v?(\d+\.\d+(?:\.\d+)?)", text)
-    return tuple(map(int, found[1].split("."))) if found else ()
+    """Return the numbers at the start of a version or image tag, or an empty tuple."""
+    match = re.match(r"v?(\d+\.\d+(?:\.\d+)?)", text)
+    return tuple(map(int, match[1].split("."))) if match else ()
 
 
 def dotted(version: Version) -> str:
-    """Return a version as it is written."""
     return ".".join(map(str, version))
 
 
 def bridge(older: Version, newer: Version) -> str:
-    """Return the version that must run between these two; empty: none."""
-    needed = (one for line, one in _BRIDGES.items() if _before(older, one) and line <= newer)
+    """Return the version that an upgrade must pass through, or an empty string if it needs none."""
+    needed = (
+        minimum
+        for release, minimum in _BRIDGES.items()
+        if _is_older(older, minimum) and release <= newer
+    )
     return dotted(next(needed, ()))
 
 
 def too_old(version: Version) -> bool:
-    """Whether it is not supported."""
-    return _before(version, OLDEST)
+    return _is_older(version, OLDEST)
 
 
-def _before(version: Version, other: Version) -> bool:
-    """A tag without a patch number stands for the newest of its line."""
+def _is_older(version: Version, other: Version) -> bool:
+    """Whether ``version`` is older than ``other``. A missing patch number means the newest
+    patch."""
     return version < other[: len(version) or None]
 
 
 def judge_images(container: Mapping[str, Any], serving: Mapping[str, Any]) -> Iterator[Finding]:
-    """Judge a change of the official image. The tag of any other image tells no version."""
-    tags = (_OFFICIAL.match(one.get("image", "")) for one in (container, serving))
+    """Check the version change from the ``serving`` container definition to the new one. Only the
+    official image is checked, because other images' tags needn't be NATS versions."""
+    tags = (_OFFICIAL.match(definition.get("image", "")) for definition in (container, serving))
     new, old = (version_of(tag[1]) if tag else () for tag in tags)
     if new and too_old(new):
         yield Finding("version", dotted(new), f"deploy {dotted(OLDEST)} or later")
@@ -65,23 +70,25 @@ def judge_images(container: Mapping[str, Any], serving: Mapping[str, Any]) -> It
 
 
 def _change(old: Version, new: Version, *, on_volume: bool) -> Finding:
-    seen = dotted(new) if old == new else f"from {dotted(old)} to {dotted(new)}"
-    if least := bridge(new, old):
+    """Check for incompatible data formats, a downgrade or a skipped minor release. A finding
+    without a fix means that the change is safe."""
+    summary = dotted(new) if old == new else f"from {dotted(old)} to {dotted(new)}"
+    if intermediate := bridge(new, old):
         fix = (
             f"this version cannot read data written by {dotted(old)}. Do not downgrade below "
-            f"{least}"
+            f"{intermediate}"
         )
-        return Finding("version", seen, fix)
-    if least := bridge(old, new):
+        return Finding("version", summary, fix)
+    if intermediate := bridge(old, new):
         why = (
             "this upgrade cannot be rolled back safely"
             if on_volume
             else "streams cannot be moved between these versions"
         )
-        fix = f"{why}. Deploy {least} or a later patch release first"
-        return Finding("version", seen, fix, unsure=on_volume)
-    lines = {(old[0], minor) for minor in range(old[1] + 1, new[1])} - {_UNRELEASED}
-    if new[:2] < old[:2] or lines:
+        fix = f"{why}. Deploy {intermediate} or a later patch release first"
+        return Finding("version", summary, fix, unsure=on_volume)
+    skipped_releases = {(old[0], minor) for minor in range(old[1] + 1, new[1])} - {_UNRELEASED}
+    if new[:2] < old[:2] or skipped_releases:
         fix = "read the NATS upgrade guides, which only cover upgrades to the next minor version"
-        return Finding("version", seen, fix, unsure=True)
-    return Finding("version", seen)
+        return Finding("version", summary, fix, unsure=True)
+    return Finding("version", summary)

@@ -11,7 +11,8 @@ from quorumshift.servers.autopilot import AutopilotKind, Table
 if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
 
-_EVERY = "stale&namespace=*"
+_LOCAL_READ_QUERY = "stale&namespace=*"
+"""Reads all namespaces from the server's own copy of the data."""
 
 
 class Nomad(AutopilotKind):
@@ -27,15 +28,22 @@ class Nomad(AutopilotKind):
     rights = "a management token"
     rights_test = ("GET", "operator/raft/configuration")
     tables = (
-        Table("the jobs", f"jobs?{_EVERY}", "{0[Namespace]} {0[ID]} {0[JobModifyIndex]}".format),
         Table(
-            "the variables", f"vars?{_EVERY}", "{0[Namespace]} {0[Path]} {0[ModifyIndex]}".format
+            "the jobs",
+            f"jobs?{_LOCAL_READ_QUERY}",
+            "{0[Namespace]} {0[ID]} {0[JobModifyIndex]}".format,
+        ),
+        Table(
+            "the variables",
+            f"vars?{_LOCAL_READ_QUERY}",
+            "{0[Namespace]} {0[Path]} {0[ModifyIndex]}".format,
         ),
     )
     whole_snapshots_from = (1, 9)  # hashicorp/nomad issue 23665
 
     def one_way(self, settings: Settings) -> IrreversibleUpgrades:
-        """By "Upgrade Nomad", a server can be downgraded only by provisioning the cluster anew."""
+        """Declare minor upgrades irreversible as soon as a new server starts. According to "Upgrade
+        Nomad", a downgrade requires provisioning the cluster again."""
         return IrreversibleUpgrades(self.images, MINOR, at_first_start=True)
 
 

@@ -7,7 +7,7 @@ from quorumshift.servers.restore import FILE, Target
 
 
 def steps(target: Target) -> list[ManualStep]:
-    """The leader of a running cluster takes the file."""
+    """List the manual steps that send the snapshot to the leader of a running cluster."""
     return [
         ManualStep(
             "Start the servers and wait for them to form a cluster (an empty one is fine). If the "

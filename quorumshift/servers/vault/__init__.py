@@ -43,7 +43,8 @@ class Vault(ServerKind):
     )
 
     def one_way(self, settings: Settings) -> IrreversibleUpgrades:
-        """Vault must not fail over to an older release. A standby converts nothing."""
+        """Declare even patch upgrades irreversible, because Vault must not fail over to an older
+        release. Starting a newer standby is still reversible, since a standby converts no data."""
         from quorumshift.guard.model.versions import PATCH, IrreversibleUpgrades
 
         return IrreversibleUpgrades((self.name,), PATCH, at_first_start=False)
@@ -79,8 +80,8 @@ class Vault(ServerKind):
         from quorumshift.servers.vault.control import VaultRaft
 
         client = VaultClient(nodes.port, access)
-        known = (*nodes.addresses, *filter(None, [nodes.spare]))
-        raft = VaultRaft(client, self.full_capabilities, managed=options.change, known=known)
+        addresses = (*nodes.addresses, *filter(None, [nodes.spare]))
+        raft = VaultRaft(client, self.full_capabilities, managed=options.change, known=addresses)
         return raft, NodeApi(self.manual, self.manual, blue_green=False, aimed_transfer=False)
 
     def judge_container(

@@ -45,7 +45,7 @@ _LISTENER_OPTIONS = {
     "exceeds allowed token count": "max_json_token",
     "exceeds maximum allowed header size": "max_token_header_size",
 }
-"""Words of an error → the option with which a listener refuses every such request."""
+"""Maps a phrase in an error to the listener option that rejects every such request."""
 _QUOTA = (
     "raise the rate limit quota, or add the paths that quorumshift calls to rate_limit_exempt_paths"
 )
@@ -87,29 +87,31 @@ class VaultClient:
     def public(
         self, address: str, path: str, body: Json | None = None, seconds: float = SECONDS
     ) -> Reply:
-        """GET, or POST a body, without a token: so none goes to a node that has not been
-        recognised. Raises ``CallFailed``."""
-        with self._open(address, path, body, seconds, "") as response:
-            return _reply(response)
+        """Send a GET, or a POST if there's a body. No token is sent, so this is safe for a node
+        that hasn't been identified yet. Raises ``CallFailed``."""
+        with self._open_request(address, path, body, seconds, "") as response:
+            return _parse_reply(response)
 
     def data(
         self, address: str, path: str, body: Json | None = None, seconds: float = SECONDS
     ) -> Json:
-        """The same with our token. Returns the response's ``data``."""
-        with self._authorised(address, path, body, seconds) as response:
-            return _reply(response).body.get("data") or {}
+        """Send an authenticated GET, or a POST if there's a body. Return the response's
+        ``data``."""
+        with self._open_with_token(address, path, body, seconds) as response:
+            return _parse_reply(response).body.get("data") or {}
 
     def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
-        """See ``ports.SnapshotSource``. The file is that of ``vault operator raft snapshot save``.
+        """Stream a snapshot in the format of ``vault operator raft snapshot save``, and check that
+        it's complete.
 
-        Vault has sent its status before it seals the hashes. If KMS then fails, the archive only
-        lacks its last file, and cannot be restored.
+        Vault sends the HTTP status before it seals the hashes. If KMS then fails, the only symptom
+        is that the archive lacks its last file, and it can't be restored.
         """
         unpacker, tail = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16), b""
         with failures(address, seconds):
             self.access.refresh(seconds)
             try:
-                with self._authorised(address, f"{RAFT}/snapshot", None, seconds) as response:
+                with self._open_with_token(address, f"{RAFT}/snapshot", None, seconds) as response:
                     while piece := response.read(PIECE):
                         tail = (tail + unpacker.decompress(piece))[-_TAIL:]
                         yield piece
@@ -119,29 +121,34 @@ class VaultClient:
                 raise NoReply("the archive is incomplete")
 
     @contextlib.contextmanager
-    def _authorised(
+    def _open_with_token(
         self, address: str, path: str, body: Json | None, seconds: float
     ) -> Iterator[HTTPResponse]:
-        """Send a request with our token. One from an earlier login may have expired."""
+        """Send a request with the cached token. Get another if it's missing or rejected, since a
+        token from an earlier login may have expired."""
         with contextlib.ExitStack() as stack:
 
             def send(token: str) -> HTTPResponse:
-                return stack.enter_context(self._open(address, path, body, seconds, token))
+                return stack.enter_context(self._open_request(address, path, body, seconds, token))
 
             response = None
             if self._token:
                 with contextlib.suppress(Denied):
                     response = send(self._token)
-            yield response or send(self._new_token(address))
+            yield response or send(self._fetch_token(address))
 
-    def _new_token(self, address: str) -> str:
+    def _fetch_token(self, address: str) -> str:
+        """Log in with IAM and cache the token. Without a role, return the token in
+        ``raft.secret``."""
         login = self._login
         if not login.role:
             if token := self.access.known.token:
                 return token
             raise Denied('Vault requires a token. Store one under the "token" key of raft.secret.')
         try:
-            reply = self.public(address, f"auth/{login.mount}/login", _proof(login), LONG_SECONDS)
+            reply = self.public(
+                address, f"auth/{login.mount}/login", _build_iam_login(login), LONG_SECONDS
+            )
         except Failed as error:
             refused = error.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN)
             if not refused or _STS_IS_DOWN.search(error.errors):
@@ -155,9 +162,14 @@ class VaultClient:
         return self._token
 
     @contextlib.contextmanager
-    def _open(
+    def _open_request(
         self, address: str, path: str, body: Json | None, seconds: float, token: str
     ) -> Iterator[HTTPResponse]:
+        """Send a request with ``token``, which may be empty, and yield the successful response.
+
+        Raises ``Denied`` if the token or a listener option is at fault, and ``Failed`` for any
+        other error status.
+        """
         security = self.access.security
         if token != self.access.known.token:
             security = replace(security, token=token and f"Bearer {token}", old_token="")
@@ -173,9 +185,11 @@ class VaultClient:
             connect_seconds=CONNECT_SECONDS,
         ) as response:
             if response.status not in SUCCESS:
-                errors = _errors(response, token, security.old_token.removeprefix("Bearer "))
-                for words, option in _LISTENER_OPTIONS.items():
-                    if words in errors:
+                errors = _read_error_text(
+                    response, token, security.old_token.removeprefix("Bearer ")
+                )
+                for phrase, option in _LISTENER_OPTIONS.items():
+                    if phrase in errors:
                         raise Denied(
                             f"Vault rejected the request for {path} because of the {option} "
                             f"listener option ({errors}). Change that option, or set raft.port to "
@@ -191,15 +205,16 @@ class VaultClient:
             yield response
 
 
-def _reply(response: HTTPResponse) -> Reply:
+def _parse_reply(response: HTTPResponse) -> Reply:
     body = json.loads(response.read(MOST_BYTES) or "{}")
     if not isinstance(body, dict):
         raise ValueError("the response is not a JSON object")
     return Reply(body, response.getheader("X-Vault-Raft-Node-Id") or "")
 
 
-def _errors(response: HTTPResponse, *tokens: str) -> str:
-    """Vault's error texts in one line. No other text is quoted."""
+def _read_error_text(response: HTTPResponse, *tokens: str) -> str:
+    """Return Vault's error messages on one line, with ``tokens`` masked. A body in any other format
+    is never quoted."""
     try:
         text = " ".join(json.loads(response.read(MOST_BYTES))["errors"])
     except (ValueError, KeyError, TypeError):
@@ -211,9 +226,9 @@ def _errors(response: HTTPResponse, *tokens: str) -> str:
     return ", ".join(lines)[: 2 * LONGEST_TEXT]
 
 
-def _proof(login: Login) -> Json:
-    """A signed call of GetCallerIdentity. We do not send it: Vault does, and so learns who we are
-    (Vault's documentation, "AWS auth method")."""
+def _build_iam_login(login: Login) -> Json:
+    """Build the body of an IAM login, which contains a signed GetCallerIdentity request. Vault
+    sends that request to STS to learn who we are (Vault's documentation, "AWS auth method")."""
     from botocore.auth import SigV4Auth
     from botocore.awsrequest import AWSRequest
     from botocore.session import get_session

@@ -39,9 +39,9 @@ class Login:
     """The auth method's ``sts_region``. Omit it if Vault uses the global STS endpoint."""
 
 
-def _check_login(raft: Raft, origin: ConfigSource) -> None:
+def _check_login(raft: Raft, source: ConfigSource) -> None:
     if not (raft.options.role or raft.secret):
-        origin.refuse(
+        source.refuse(
             "raft.dialect",
             '"vault" requires a login to read the member list. Set raft.vault.role, or set '
             "raft.secret to a secret that contains a token (docs/servers/vault.md)",

@@ -1,8 +1,11 @@
-"""Observes a cluster of Vault, and changes its members.
+"""Observes a Vault cluster, and changes its members.
 
-A leader that has lost its followers lists a change that will never be committed. So the list counts
-only if a write succeeds between two equal reads of it, while one node stays active: that write lies
-behind the list's entry in the same log. It goes to the token's cubbyhole, which nobody else sees.
+A leader that has lost its followers can list a change that will never be committed. So the member
+list is *confirmed* only if a write succeeds between two equal reads of the list, while the same
+node stays active: that write follows the list's entry in the same log. The write goes to the
+token's cubbyhole, which nobody else sees.
+
+In a change, ``via`` has the addresses to query, and ``action`` describes the change for errors.
 """
 
 from __future__ import annotations
@@ -53,12 +56,12 @@ _LIST, _STATE, _REMOVE = (
     f"{RAFT}/{one}" for one in ("configuration", "autopilot/state", "remove-peer")
 )
 _STEP_DOWN, _CUBBYHOLE = "sys/step-down", "cubbyhole/quorumshift"
-_RIGHTS = {_LIST: ("read",), _STATE: ("read",), _STEP_DOWN: ("update", "sudo")}
-_RIGHTS_TO_CHANGE = {_REMOVE: ("update",)}
+_REQUIRED_CAPABILITIES = {_LIST: ("read",), _STATE: ("read",), _STEP_DOWN: ("update", "sudo")}
+_MANAGED_CAPABILITIES = {_REMOVE: ("update",)}
 _PAUSE_AFTER_STEP_DOWN = 10.0
 """For so many seconds a node that has stepped down does not become active, even if Raft elects it
 (``manualStepDownSleepPeriod`` in ``vault/core.go``). No request is served meanwhile."""
-_REPLICATION_SECONDS, _SOON = 1.0, 0.05
+_REPLICATION_SECONDS, _POLL_SECONDS = 1.0, 0.05
 """How long a standby has to apply our write, and how often it is asked. An idle leader tells of a
 commit within 100 ms (``CommitTimeout`` of hashicorp/raft)."""
 _PROXY_PROTOCOL = (
@@ -66,12 +69,12 @@ _PROXY_PROTOCOL = (
 )
 _REDACTED = "(redacted)"
 """Stands for the active node's ``cluster_addr`` if its listener has ``redact_addresses``."""
-_NOT_UNDERSTOOD = (KeyError, TypeError, ValueError, AttributeError)
+_PARSE_ERRORS = (KeyError, TypeError, ValueError, AttributeError)
 
 
 class VaultRaft:
-    """Implements ``ports.CheckedRaft``. ``managed``: we change the members. ``known``: addresses at
-    which a change also looks for the active node."""
+    """Implements ``ports.CheckedRaft``. ``managed`` means managed membership. ``known`` has extra
+    addresses at which a change looks for the active node."""
 
     def __init__(
         self,
@@ -89,50 +92,57 @@ class VaultRaft:
     # Reading
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """See ``ports.RaftControl``."""
+        """Query the nodes, and return the member list and each node's health."""
         if view := view_if_unqueryable(addresses, self._client.access.refresh):
             return view
-        return view_of(self._survey(addresses), managed=self._managed)
+        return view_of(self._survey_nodes(addresses), managed=self._managed)
 
     def why_unreachable(self, address: str) -> str:
-        """See ``ports.CheckedRaft``."""
+        """Return why a node's status can't be read, or an empty string."""
         status = self._ask(address)
         return status.why if isinstance(status, UnreachableReason) else ""
 
-    def _survey(self, addresses: Sequence[str]) -> Survey:
+    def _survey_nodes(self, addresses: Sequence[str]) -> Survey:
+        """Read each node's status, then the active node's member list, and fill in missing node
+        IDs. If several nodes claim to be active, use the one with the longest log."""
         answers = in_parallel(self._ask, list(dict.fromkeys(addresses)))
-        statuses = tuple(one for one in answers if isinstance(one, Status))
-        seen = Survey(statuses, tuple(one for one in answers if isinstance(one, UnreachableReason)))
+        statuses = tuple(node for node in answers if isinstance(node, Status))
+        survey = Survey(
+            statuses, tuple(node for node in answers if isinstance(node, UnreachableReason))
+        )
         cluster = own_cluster(statuses)
-        claims = (one for one in statuses if one.active_since and one.cluster == cluster)
-        if active := max(claims, key=lambda one: one.last_index, default=None):
-            seen = replace(seen, active=active)
-            seen = seen if why_unusable(active) else self._with_members(seen, active)
-        named = {one: _with_id(one, seen.peers) for one in seen.statuses}
-        return replace(seen, statuses=tuple(named.values()), active=active and named[active])
+        claimants = (node for node in statuses if node.active_since and node.cluster == cluster)
+        if active := max(claimants, key=lambda node: node.last_index, default=None):
+            survey = replace(survey, active=active)
+            survey = survey if why_unusable(active) else self._add_member_list(survey, active)
+        with_ids = {node: _fill_in_node_id(node, survey.peers) for node in survey.statuses}
+        return replace(
+            survey, statuses=tuple(with_ids.values()), active=active and with_ids[active]
+        )
 
     def _ask(self, address: str) -> Status | UnreachableReason:
+        """Return a node's status, or why it couldn't be read."""
         try:
-            return self._status(address)
+            return self._read_status(address)
         except Untrusted as error:
             return UnreachableReason(f"{address}: {error}", untrusted=address)
         except Denied as error:
             return UnreachableReason(f"{address}: {error}", denied=(address, str(error)))
         except CallFailed as error:
-            plain = not (isinstance(error, NotSent) or self._client.access.speaks_tls)
-            secure = plain and speaks_tls(address, self._client.port, SECONDS / 4)
-            hint = _PROXY_PROTOCOL if isinstance(error, Closed) and not secure else ""
+            sent_plaintext = not (isinstance(error, NotSent) or self._client.access.speaks_tls)
+            needs_tls = sent_plaintext and speaks_tls(address, self._client.port, SECONDS / 4)
+            hint = _PROXY_PROTOCOL if isinstance(error, Closed) and not needs_tls else ""
             return UnreachableReason(
                 f"{address}: {error}{hint}",
-                tls_at=address if secure else "",
+                tls_at=address if needs_tls else "",
                 refused=error.status if isinstance(error, Failed) else 0,
             )
-        except _NOT_UNDERSTOOD:
+        except _PARSE_ERRORS:
             return UnreachableReason(
                 f"{address}: could not parse the response (check that the server is Vault)"
             )
 
-    def _status(self, address: str) -> Status:
+    def _read_status(self, address: str) -> Status:
         reply = self._client.public(address, "sys/seal-status")
         seal = reply.body
         status = Status(
@@ -148,69 +158,79 @@ class VaultRaft:
         if status.sealed:
             return status
         leader = self._client.public(address, "sys/leader").body
-        active = leader["is_self"] is True
+        is_active = leader["is_self"] is True
         return replace(
             status,
             cluster=str(seal.get("cluster_id") or ""),
-            follows=str(leader.get("leader_cluster_address") or (_REDACTED if active else "")),
-            active_since=str(leader["active_time"]) if active else "",
-            last_index=int(leader.get("raft_committed_index") or 0),  # whatever its name says
+            follows=str(leader.get("leader_cluster_address") or (_REDACTED if is_active else "")),
+            active_since=str(leader["active_time"]) if is_active else "",
+            last_index=int(leader.get("raft_committed_index") or 0),  # Vault misnames this key
             applied_index=int(leader.get("raft_applied_index") or 0),
         )
 
-    def _with_members(self, seen: Survey, active: Status) -> Survey:
-        """Add the active node's list, and confirm it."""
-        at = active.address
+    def _add_member_list(self, survey: Survey, active: Status) -> Survey:
+        """Add the active node's member list to the survey, confirm it with a write, and check which
+        standbys apply that write. If the list can't be confirmed, record why."""
+        address = active.address
         try:
-            self._check_rights(at)
-            seen = replace(seen, peers=self._peers(at), term=self._term(at))
-            self._client.data(at, _CUBBYHOLE, {"purpose": "confirms the member list"})
-            if self._peers(at) == seen.peers and self._is_still(active):
-                nodes = {one.address: one for one in seen.statuses}
-                statuses = in_parallel(lambda at: self._proved(nodes[at], active), list(nodes))
-                return replace(seen, statuses=tuple(statuses))
+            self._check_capabilities(address)
+            survey = replace(survey, peers=self._read_peers(address), term=self._read_term(address))
+            self._client.data(address, _CUBBYHOLE, {"purpose": "confirms the member list"})
+            if self._read_peers(address) == survey.peers and self._is_still_active(active):
+                nodes = {node.address: node for node in survey.statuses}
+                statuses = in_parallel(
+                    lambda node_address: self._verify_replication(nodes[node_address], active),
+                    list(nodes),
+                )
+                return replace(survey, statuses=tuple(statuses))
             why = "the member list or the leader changed during the check"
         except Denied as error:
-            if self._is_still(active):
-                return replace(seen, peers=(), denied=str(error))
+            if self._is_still_active(active):
+                return replace(survey, peers=(), denied=str(error))
             why = "the node is no longer active"
         except CallFailed as error:
             why = str(error)
-        except _NOT_UNDERSTOOD:
+        except _PARSE_ERRORS:
             why = "the response could not be parsed"
         return replace(
-            seen, unconfirmed=f"A quorum did not confirm the member list from {at} ({why})."
+            survey, unconfirmed=f"A quorum did not confirm the member list from {address} ({why})."
         )
 
-    def _proved(self, node: Status, active: Status) -> Status:
-        """A standby reads the active node's name from its own disk, also if that node cannot reach
-        it. So it follows only if it applies an entry that was written after ``active`` answered.
-        That proof also serves if ``redact_addresses`` hides the name on either side."""
+    def _verify_replication(self, node: Status, active: Status) -> Status:
+        """Return a standby's status, with ``follows`` cleared unless it soon applies an entry that
+        was written after ``active`` responded. Nodes that can't be following ``active`` are
+        unchanged.
+
+        A standby's own report isn't enough: it reads the active node's name from disk, even if that
+        node can't reach it. This test also works if ``redact_addresses`` hides the name on either
+        side.
+        """
         may_follow = node.follows in ("", active.follows) or active.follows == _REDACTED
         if node is active or node.cluster != active.cluster or not may_follow:
             return node
-        until = time.monotonic() + _REPLICATION_SECONDS
+        deadline = time.monotonic() + _REPLICATION_SECONDS
         while node.applied_index <= active.last_index:
-            if time.monotonic() >= until:
+            if time.monotonic() >= deadline:
                 return replace(node, follows="")
-            time.sleep(_SOON)
-            now = self._ask(node.address)
-            node = now if isinstance(now, Status) else node
+            time.sleep(_POLL_SECONDS)
+            latest = self._ask(node.address)
+            node = latest if isinstance(latest, Status) else node
         return replace(node, follows=active.follows)
 
-    def _is_still(self, active: Status) -> bool:
-        now = self._ask(active.address)
-        return isinstance(now, Status) and now.active_since == active.active_since
+    def _is_still_active(self, active: Status) -> bool:
+        latest = self._ask(active.address)
+        return isinstance(latest, Status) and latest.active_since == active.active_since
 
-    def _check_rights(self, address: str) -> None:
-        """Raise ``Denied`` now for a right that would be missed in the middle of a deployment."""
-        needed = _RIGHTS | (_RIGHTS_TO_CHANGE if self._managed else {})
+    def _check_capabilities(self, address: str) -> None:
+        """Raise ``Denied`` now if the token lacks a capability that a deployment would need
+        later."""
+        needed = _REQUIRED_CAPABILITIES | (_MANAGED_CAPABILITIES if self._managed else {})
         granted = self._client.data(address, "sys/capabilities-self", {"paths": list(needed)})
         missing = [
-            f"{right} on {path}"
-            for path, rights in needed.items()
-            for right in rights
-            if not {right, "root"} & set(granted[path])
+            f"{capability} on {path}"
+            for path, capabilities in needed.items()
+            for capability in capabilities
+            if not {capability, "root"} & set(granted[path])
         ]
         if missing:
             raise Denied(
@@ -218,14 +238,15 @@ class VaultRaft:
                 "policy in docs/servers/vault.md."
             )
 
-    def _peers(self, address: str) -> tuple[Peer, ...]:
+    def _read_peers(self, address: str) -> tuple[Peer, ...]:
         return tuple(
-            Peer(str(one["node_id"]), endpoint(one["address"])[0], one["voter"] is True)
-            for one in self._client.data(address, _LIST)["config"]["servers"]
+            Peer(str(server["node_id"]), endpoint(server["address"])[0], server["voter"] is True)
+            for server in self._client.data(address, _LIST)["config"]["servers"]
         )
 
-    def _term(self, address: str) -> int:
-        """Only autopilot tells the term, and it may be off, or just starting."""
+    def _read_term(self, address: str) -> int:
+        """Return the Raft term, or 0. Only autopilot reports it, and may be off or still
+        starting."""
         try:
             state = self._client.data(address, _STATE)
             return int(state["servers"][state["leader"]]["last_term"])
@@ -236,16 +257,16 @@ class VaultRaft:
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Tell the node to join. Autopilot gives it a vote when it has been stable for a while."""
-        what = f"add {address} to the cluster"
-        seen, active = self._confirmed(what, [*via, address])
-        node = next((one for one in seen.statuses if one.address == address), None)
+        action = f"add {address} to the cluster"
+        survey, active = self._require_confirmed_survey(action, [*via, address])
+        node = next((status for status in survey.statuses if status.address == address), None)
         if node is None:
-            raise Transient(f"Cannot {what}: {self.why_unreachable(address)}. {LOOK_AGAIN}")
-        listed = any(one.node_id == node.node_id for one in seen.peers)
-        if listed and node.initialized:
+            raise Transient(f"Cannot {action}: {self.why_unreachable(address)}. {LOOK_AGAIN}")
+        is_listed = any(peer.node_id == node.node_id for peer in survey.peers)
+        if is_listed and node.initialized:
             return
-        if why := why_unusable(node) or _why_not_admitted(node, active, listed):
-            raise ChangeRefused(f"Cannot {what}: the node {why}")
+        if why := why_unusable(node) or _why_not_admitted(node, active, is_listed):
+            raise ChangeRefused(f"Cannot {action}: the node {why}")
         access = self._client.access
         host, port = endpoint(active.address, self._client.port)
         scheme = "https" if access.speaks_tls else "http"
@@ -261,86 +282,94 @@ class VaultRaft:
                 body["leader_tls_servername"] = name_at(host, port, LONG_SECONDS, access.security)
             self._client.public(address, f"{RAFT}/join", body, LONG_SECONDS)
         except CallFailed as error:
-            raise Transient(f"Cannot {what}: {error}. {LOOK_AGAIN}") from None
+            raise Transient(f"Cannot {action}: {error}. {LOOK_AGAIN}") from None
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Refuse: Vault has no such call."""
-        what = f"promote member {raft_id}"
-        self._confirmed(what, via)
-        raise ChangeRefused(f"Cannot {what}: only Vault's autopilot can promote members")
+        action = f"promote member {raft_id}"
+        self._require_confirmed_survey(action, via)
+        raise ChangeRefused(f"Cannot {action}: only Vault's autopilot can promote members")
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
-        """Have the active node step down, unless it is this one. Any other voter may follow it."""
-        what = f"transfer leadership to member {raft_id}"
-        seen, active = self._confirmed(what, via)
+        """Make the active node step down, unless it's ``raft_id``. Vault may then elect any voter,
+        so every member must be ready to lead."""
+        action = f"transfer leadership to member {raft_id}"
+        survey, active = self._require_confirmed_survey(action, via)
         if active.node_id == raft_id:
             return
-        if all(one.node_id != raft_id for one in seen.peers):
-            raise ChangeRefused(f"Cannot {what}: member not found")
-        if older := seen.older_voters():
+        if all(peer.node_id != raft_id for peer in survey.peers):
+            raise ChangeRefused(f"Cannot {action}: member not found")
+        if older := survey.older_voters():
             raise ChangeRefused(
-                f"Cannot {what}: Vault could elect any voter, and {older[0].address} "
+                f"Cannot {action}: Vault could elect any voter, and {older[0].address} "
                 f"{why_older(older[0], active)}"
             )
         # Raft picks the voter with the longest log. That may be a sealed one that has just joined,
         # or one whose version we do not know because it was not asked.
-        if len(seen.working()) < len(seen.peers):
+        if len(survey.working()) < len(survey.peers):
             raise Transient(
-                f"Cannot {what}: Vault could elect any voter, and only {len(seen.working())} of "
-                f"{len(seen.peers)} members are ready to take over. {LOOK_AGAIN}"
+                f"Cannot {action}: Vault could elect any voter, and only {len(survey.working())} of "
+                f"{len(survey.peers)} members are ready to take over. {LOOK_AGAIN}"
             )
-        if self._tenure(what, active) <= _PAUSE_AFTER_STEP_DOWN:
+        if self._read_seconds_active(action, active) <= _PAUSE_AFTER_STEP_DOWN:
             raise Transient(
-                f"Cannot {what} yet: {active.address} has just become active, and the previous "
+                f"Cannot {action} yet: {active.address} has just become active, and the previous "
                 f"active node cannot take over again for {_PAUSE_AFTER_STEP_DOWN:g} s. "
                 f"{LOOK_AGAIN}"
             )
-        self._change(what, active, _STEP_DOWN, {})
+        self._change(action, active, _STEP_DOWN, {})
         # Vault answers before it steps down, and the caller would ask again.
-        until = time.monotonic() + SECONDS
-        while time.monotonic() < until and self._is_still(active):
-            time.sleep(_SOON)
+        deadline = time.monotonic() + SECONDS
+        while time.monotonic() < deadline and self._is_still_active(active):
+            time.sleep(_POLL_SECONDS)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
-        """See ``ports.RaftControl``. Vault itself would remove its leader, or its quorum."""
-        what = f"remove member {raft_id}"
-        seen, active = self._confirmed(what, via)
-        if all(one.node_id != raft_id for one in seen.peers):
+        """Remove a member, unless it's the leader or the other voters would lack a healthy quorum.
+        Vault itself checks neither."""
+        action = f"remove member {raft_id}"
+        survey, active = self._require_confirmed_survey(action, via)
+        if all(peer.node_id != raft_id for peer in survey.peers):
             return
         if active.node_id == raft_id:
             raise ChangeRefused(
-                f"Cannot {what}: that member is now the leader. Check the cluster's status first"
+                f"Cannot {action}: that member is now the leader. Check the cluster's status first"
             )
-        voters = sum(one.votes and one.node_id != raft_id for one in seen.peers)
-        working = sum(one.node_id != raft_id for one in seen.working())
+        voters = sum(peer.votes and peer.node_id != raft_id for peer in survey.peers)
+        working = sum(node.node_id != raft_id for node in survey.working())
         if working < quorum(voters):
             raise Transient(
-                f"Cannot {what}: only {working} of the other {voters} voters are healthy. "
+                f"Cannot {action}: only {working} of the other {voters} voters are healthy. "
                 f"{LOOK_AGAIN}"
             )
-        self._change(what, active, _REMOVE, {"server_id": raft_id})
+        self._change(action, active, _REMOVE, {"server_id": raft_id})
 
-    def _confirmed(self, what: str, via: Sequence[str]) -> tuple[Survey, Status]:
-        """Observe the cluster before a change. Raises ``Transient`` and ``ChangeRefused``."""
+    def _require_confirmed_survey(self, what: str, via: Sequence[str]) -> tuple[Survey, Status]:
+        """Survey all members before a change, and return the survey and the active node.
+
+        Raises ``ChangeRefused`` for an unsupported cluster, and ``Transient`` for an unconfirmed
+        list.
+        """
         self._client.access.refresh()
         via = [*via, *self._known]
-        seen = self._survey(via)
-        if more := {one.host for one in seen.peers if not seen.status(one.node_id)} - set(via):
-            seen = self._survey([*via, *sorted(more)])
-        view = view_of(seen, managed=self._managed)
+        survey = self._survey_nodes(via)
+        if unqueried_hosts := {
+            peer.host for peer in survey.peers if not survey.status(peer.node_id)
+        } - set(via):
+            survey = self._survey_nodes([*via, *sorted(unqueried_hosts)])
+        view = view_of(survey, managed=self._managed)
         if view.unsupported:
             raise ChangeRefused(f"Cannot {what}. {' '.join(view.unsupported)}")
-        if not (seen.active and seen.confirmed):
+        if not (survey.active and survey.confirmed):
             raise Transient(f"Cannot {what}. {view.unknown[0]} {LOOK_AGAIN}")
-        return seen, seen.active
+        return survey, survey.active
 
-    def _tenure(self, what: str, active: Status) -> float:
-        """For how many seconds the node has been active at least, by its own clock."""
+    def _read_seconds_active(self, action: str, active: Status) -> float:
+        """Return a lower bound on how long the node has been active, by its own clock."""
         try:
             now = self._client.public(active.address, "sys/health").body["server_time_utc"]
             return int(now) - datetime.fromisoformat(active.active_since).timestamp()
-        except (CallFailed, *_NOT_UNDERSTOOD) as error:
-            raise Transient(f"Cannot {what}: {active.address}: {error}. {LOOK_AGAIN}") from None
+        except (CallFailed, *_PARSE_ERRORS) as error:
+            raise Transient(f"Cannot {action}: {active.address}: {error}. {LOOK_AGAIN}") from None
 
     def _change(self, what: str, active: Status, path: str, body: Json) -> None:
         try:
@@ -351,8 +380,10 @@ class VaultRaft:
             raise Transient(f"Cannot {what}: {active.address}: {error}. {LOOK_AGAIN}") from None
 
 
-def _why_not_admitted(node: Status, active: Status, listed: bool) -> str:
-    if listed:
+def _why_not_admitted(node: Status, active: Status, is_listed: bool) -> str:
+    """Return why a node must not join, or an empty string. ``is_listed`` means that its ID is
+    already in the member list."""
+    if is_listed:
         return (
             f"has the same node_id as member {node.node_id}, so it would vote immediately with an "
             "empty log. Omit node_id so that Vault generates a new one"
@@ -364,19 +395,23 @@ def _why_not_admitted(node: Status, active: Status, listed: bool) -> str:
     return why_older(node, active) if is_older(node.version, active.version) else ""
 
 
-def _with_id(node: Status, peers: Sequence[Peer]) -> Status:
-    """A node that does not tell its id is the member at its address, if it has a member's data."""
+def _fill_in_node_id(node: Status, peers: Sequence[Peer]) -> Status:
+    """If a node doesn't report its ID, use the ID of the only member at its address, provided that
+    the node has a member's data. Otherwise, use a placeholder."""
     if node.node_id:
         return node
     host = endpoint(node.address)[0]
     candidates = peers if node.initialized and not node.removed else ()
-    here = [one.node_id for one in candidates if host in _addresses(one.host)]
-    return replace(node, node_id=here[0] if len(here) == 1 else f"unknown ({node.address})")
+    matching_ids = [peer.node_id for peer in candidates if host in _resolve_host(peer.host)]
+    return replace(
+        node, node_id=matching_ids[0] if len(matching_ids) == 1 else f"unknown ({node.address})"
+    )
 
 
-def _addresses(host: str) -> set[str]:
+def _resolve_host(host: str) -> set[str]:
+    """Return the host itself, and any IP addresses that it resolves to."""
     try:
-        found = () if ip_address(host) else socket.getaddrinfo(host, None)
+        records = () if ip_address(host) else socket.getaddrinfo(host, None)
     except (OSError, UnicodeError):
-        found = ()
-    return {host, *(str(one[4][0]) for one in found)}
+        records = ()
+    return {host, *(str(record[4][0]) for record in records)}

@@ -7,7 +7,8 @@ from quorumshift.servers.restore import FILE, Target
 
 
 def steps(target: Target) -> list[ManualStep]:
-    """The active node takes the file. Without ``-force`` it refuses one that it cannot unseal."""
+    """List the manual steps that send the snapshot to the active node. Without ``-force``, Vault
+    rejects a snapshot that it can't unseal."""
     return [
         ManualStep(
             "Start the nodes with the same seal key as before. If they have no data, run `vault "

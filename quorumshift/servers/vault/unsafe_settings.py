@@ -1,7 +1,7 @@
-"""Finds the traps that show in the definition of Vault's container.
+"""Finds unsafe settings in Vault's container definition.
 
-Its configuration shows only if it is in ``VAULT_LOCAL_CONFIG``, and its version only in the tag of
-an official image. What does not show here is refused when the node runs (``control``).
+The configuration is visible only if it's in ``VAULT_LOCAL_CONFIG``, and the version only in an
+official image's tag. Problems that aren't visible here are left to ``control``, once the node runs.
 """
 
 from __future__ import annotations
@@ -18,26 +18,33 @@ _OFFICIAL = re.compile(r"(?:^|/)hashicorp/vault:([^@]+)")
 _REDACTS_VERSION = re.compile(r"redact_version\W+true")
 _HEALTH = re.compile(r"sys/health\S*")
 _ALWAYS_200 = "standbyok=true&sealedcode=200&uninitcode=200&haunhealthycode=200"
-_TOLERANT = {"standbyok|standbycode": "on standby nodes", "sealedcode": "while a node is sealed"}
-"""A parameter of ``sys/health`` → when the check fails without it."""
+_FAILS_WITHOUT_PARAMETER = {
+    "standbyok|standbycode": "on standby nodes",
+    "sealedcode": "while a node is sealed",
+}
+"""Maps a parameter of ``sys/health`` to when the health check fails without it."""
 
 
 def judge(container: Json, serving: Json) -> Iterator[Finding]:
-    """See ``ServerKind.judge_container``."""
-    version, before = _version(container), _version(serving)
+    """Yield the problems with a container's version, command, configuration and health check.
+    ``serving`` is the container definition that it replaces."""
+    version, old_version = _parse_official_version(container), _parse_official_version(serving)
     if version and not is_supported(version):
         yield Finding("version", f"Vault {version}", f"use a supported version ({SUPPORTED})")
-    elif is_older(version, before):
+    elif is_older(version, old_version):
         fix = (
-            f"Vault must not fail over to an older version. Deploy {before} or later, or restore "
+            f"Vault must not fail over to an older version. Deploy {old_version} or later, or restore "
             "a snapshot into a new cluster (docs/servers/vault.md)"
         )
-        yield Finding("version", f"Vault {version} would replace {before}", fix)
+        yield Finding("version", f"Vault {version} would replace {old_version}", fix)
     command = container.get("command") or ()
     if "-dev" in command or (version and not command and not container.get("entryPoint")):
-        seen = "the container starts a dev server, which keeps its data only in memory"
-        yield Finding("command", seen, 'set the command to ["server"]')
-    variables = {one["name"]: one.get("value", "") for one in container.get("environment") or ()}
+        problem = "the container starts a dev server, which keeps its data only in memory"
+        yield Finding("command", problem, 'set the command to ["server"]')
+    variables = {
+        variable["name"]: variable.get("value", "")
+        for variable in container.get("environment") or ()
+    }
     if "retry_join" in variables.get("VAULT_LOCAL_CONFIG", ""):
         fix = (
             "remove retry_join if you use managed membership, because a node that joins "
@@ -50,21 +57,28 @@ def judge(container: Json, serving: Json) -> Iterator[Finding]:
             "version counts as unhealthy"
         )
         yield Finding("redact_version", "set in VAULT_LOCAL_CONFIG", fix, unsure=True)
-    yield from _judge_health(" ".join((container.get("healthCheck") or {}).get("command") or ()))
+    yield from _check_health_command(
+        " ".join((container.get("healthCheck") or {}).get("command") or ())
+    )
 
 
-def _version(container: Json) -> str:
-    found = _OFFICIAL.search(container.get("image", ""))
-    return found[1] if found and parse(found[1]) else ""
+def _parse_official_version(container: Json) -> str:
+    match = _OFFICIAL.search(container.get("image", ""))
+    return match[1] if match and parse(match[1]) else ""
 
 
-def _judge_health(command: str) -> Iterator[Finding]:
-    """ECS stops an unhealthy task even if it is locked, and a new one must be healthy to join."""
-    fails = []
-    if found := _HEALTH.search(command):
-        fails = [when for name, when in _TOLERANT.items() if not re.search(name, found[0])]
+def _check_health_command(command: str) -> Iterator[Finding]:
+    """Warn if the health check fails on a standby or a sealed node. ECS stops an unhealthy task
+    even if it's locked, and a new task must be healthy to join."""
+    failure_cases = []
+    if match := _HEALTH.search(command):
+        failure_cases = [
+            when for name, when in _FAILS_WITHOUT_PARAMETER.items() if not re.search(name, match[0])
+        ]
     elif re.search(r"\bvault status\s*($|\|\| exit 1)", command):  # it exits with 2
-        fails = [_TOLERANT["sealedcode"]]
-    if fails:
+        failure_cases = [_FAILS_WITHOUT_PARAMETER["sealedcode"]]
+    if failure_cases:
         fix = f"use /v1/sys/health?{_ALWAYS_200} as the health check"
-        yield Finding("health check", f"the check fails {' and '.join(fails)}", fix, unsure=True)
+        yield Finding(
+            "health check", f"the check fails {' and '.join(failure_cases)}", fix, unsure=True
+        )

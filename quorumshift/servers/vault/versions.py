@@ -14,17 +14,16 @@ SUPPORTED = "1.14 to 2.x"
 
 
 def parse(text: str) -> Version:
-    """Return the numbers of a version such as ``1.21.4+ent``; empty: it is none."""
-    found = re.match(r"\d+(\.\d+){1,2}(?![\d.])", text)
-    return tuple(map(int, found[0].split("."))) if found else ()
+    """Return the numbers of a version such as ``1.21.4+ent``, or an empty tuple for other text."""
+    match = re.match(r"\d+(\.\d+){1,2}(?![\d.])", text)
+    return tuple(map(int, match[0].split("."))) if match else ()
 
 
 def is_supported(text: str) -> bool:
-    """Whether we work with this version."""
     return OLDEST <= parse(text) < TOO_NEW
 
 
 def is_older(text: str, than: str) -> bool:
     """Whether the first version is known to be older. The tag ``1.21`` may be any ``1.21.x``."""
-    ours, theirs = parse(text), parse(than)
-    return ours[: len(theirs)] < theirs[: len(ours)]
+    version, other = parse(text), parse(than)
+    return version[: len(other)] < other[: len(version)]

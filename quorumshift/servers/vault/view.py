@@ -44,7 +44,7 @@ class Status:
     cluster: str = ""
     """Empty while it is sealed."""
     follows: str = ""
-    """The active node's ``cluster_addr``; empty: it names none, or gets no entries from it."""
+    """The active node's ``cluster_addr``. Empty if this node reports none, or isn't replicating."""
     active_since: str = ""
     """Empty on a standby. It changes with each election."""
     last_index: int = 0
@@ -69,7 +69,7 @@ class Survey:
     active: Status | None = None
     peers: tuple[Peer, ...] = ()
     term: int = 0
-    """0: not known."""
+    """The Raft term, or 0 if it's unknown."""
     unconfirmed: str = ""
     """Why the active node's list is not confirmed, as a sentence."""
     denied: str = ""
@@ -82,91 +82,99 @@ class Survey:
 
     def status(self, node_id: str) -> Status | None:
         """The status of this node, if it answered."""
-        return next((one for one in self.statuses if one.node_id == node_id), None)
+        return next((node for node in self.statuses if node.node_id == node_id), None)
 
     def working(self) -> list[Status]:
         """The nodes that have a vote, and are or follow the active node."""
-        found = (self.status(peer.node_id) for peer in self.peers if peer.votes)
-        return [one for one in found if one and self.active and one.follows == self.active.follows]
+        voters = (self.status(peer.node_id) for peer in self.peers if peer.votes)
+        return [
+            node for node in voters if node and self.active and node.follows == self.active.follows
+        ]
 
     def older_voters(self) -> list[Status]:
-        """The nodes that could be elected, and must not be."""
-        found = (self.status(peer.node_id) for peer in self.peers if peer.votes)
+        """Return the voters that run an older version than the active node, and so must not be
+        elected."""
+        voters = (self.status(peer.node_id) for peer in self.peers if peer.votes)
         newest = self.active.version if self.active else ""
-        return [one for one in found if one and is_older(one.version, newest)]
+        return [node for node in voters if node and is_older(node.version, newest)]
 
 
 def own_cluster(statuses: Sequence[Status]) -> str:
-    """The id of the cluster that most nodes belong to; empty: there is no such cluster."""
+    """Return the most common cluster ID, or an empty string if there's a tie or no node has one."""
     (first, most), (_, second), *_ = (
-        *Counter(one.cluster for one in statuses if one.cluster).most_common(),
+        *Counter(node.cluster for node in statuses if node.cluster).most_common(),
         *[("", 0)] * 2,
     )
     return first if most > second else ""
 
 
-def view_of(seen: Survey, *, managed: bool) -> RaftView:
-    """Judge one observation. ``managed``: we change the members."""
-    cluster = own_cluster(seen.statuses)
+def view_of(survey: Survey, *, managed: bool) -> RaftView:
+    """Build the member list and each node's health from a survey, setting aside nodes of other
+    clusters. ``managed`` means managed membership."""
+    cluster = own_cluster(survey.statuses)
     foreign = {
-        one.address: (
+        node.address: (
             "was initialized as a separate cluster (stop the node, and run `vault operator init` "
             "on only one task per service)"
         )
-        for one in seen.statuses
-        if cluster and one.cluster not in ("", cluster)
+        for node in survey.statuses
+        if cluster and node.cluster not in ("", cluster)
     }
     reports = {
-        one.address: _report(one, seen, managed)
-        for one in seen.statuses
-        if one.address not in foreign
+        node.address: _build_member_status(node, survey, managed)
+        for node in survey.statuses
+        if node.address not in foreign
     }
     # Autopilot may give a non-voter its vote at any moment, even a dead one.
-    listed = [RaftMember(one.node_id, one.host, RaftRole.VOTER) for one in seen.peers]
-    located = [NodeStatus(at, cluster, report, None) for at, report in reports.items()]
+    listed = [RaftMember(peer.node_id, peer.host, RaftRole.VOTER) for peer in survey.peers]
+    located = [NodeStatus(address, cluster, report, None) for address, report in reports.items()]
     members, warnings = with_addresses(listed, located)
-    if seen.confirmed:
+    if survey.confirmed:
         membership, unknown = MemberListSource.CONFIRMED, warnings
     else:
         membership = MemberListSource.LOCAL if members else MemberListSource.UNKNOWN
-        unknown = (seen.unconfirmed or _why_no_list(seen), *warnings)
-    limits, risks = _unsupported(seen, managed), _warnings(seen, cluster)
-    return RaftView(members, membership, reports, unknown, limits, foreign, warnings=risks)
+        unknown = (survey.unconfirmed or _explain_missing_member_list(survey), *warnings)
+    unsupported, risks = _list_unsupported_reasons(survey, managed), _find_warnings(survey, cluster)
+    return RaftView(members, membership, reports, unknown, unsupported, foreign, warnings=risks)
 
 
-def _warnings(seen: Survey, cluster: str) -> dict[str, str]:
-    """Name the nodes that run and do not count: what was seen → what to do."""
-    found = {
-        one.why: "the node counts as unreachable until it accepts requests again"
-        for one in seen.unreachable
-        if one.refused == HTTPStatus.TOO_MANY_REQUESTS or any(one.denied)
+def _find_warnings(survey: Survey, cluster: str) -> dict[str, str]:
+    """Warn about running nodes that reject our requests or were removed. Map each problem to
+    advice."""
+    warnings = {
+        node.why: "the node counts as unreachable until it accepts requests again"
+        for node in survey.unreachable
+        if node.refused == HTTPStatus.TOO_MANY_REQUESTS or any(node.denied)
     }
     # A node may not learn of its removal. One that hides its id could be any silent member.
-    all_answer = seen.confirmed and all(seen.status(peer.node_id) for peer in seen.peers)
-    listed = {peer.node_id for peer in seen.peers}
-    for one in seen.statuses:
-        if one.removed or (all_answer and one.cluster == cluster and one.node_id not in listed):
-            found[f"{one.address} was removed from the cluster but is still running"] = (
+    all_answer = survey.confirmed and all(survey.status(peer.node_id) for peer in survey.peers)
+    listed = {peer.node_id for peer in survey.peers}
+    for failure in survey.statuses:
+        if failure.removed or (
+            all_answer and failure.cluster == cluster and failure.node_id not in listed
+        ):
+            warnings[f"{failure.address} was removed from the cluster but is still running"] = (
                 "stop its task. The node can only rejoin with an empty disk"
             )
-    return found
+    return warnings
 
 
-def _report(node: Status, seen: Survey, managed: bool) -> MemberStatus:
-    active = seen.active
+def _build_member_status(node: Status, survey: Survey, managed: bool) -> MemberStatus:
+    active = survey.active
     return MemberStatus(
         raft_id=node.node_id,
-        term=seen.term,
+        term=survey.term,
         leader=active.node_id if active and node.follows == active.follows else None,
         last_index=node.last_index,
         applied_index=node.applied_index,
         cluster=node.cluster,
-        unhealthy_reason=_complaint(node, seen, managed),
+        unhealthy_reason=_explain_unhealthy(node, survey, managed),
     )
 
 
 def why_unusable(node: Status) -> str:
-    """Why we cannot work with this node, as the rest of a sentence; empty: we can."""
+    """Return why quorumshift can't use a node, to follow its name in a sentence, or an empty
+    string."""
     if node.storage != "raft":
         return (
             f"uses the {node.storage[:40]!r} storage backend instead of Vault's integrated storage"
@@ -194,64 +202,68 @@ def why_older(node: Status, active: Status) -> str:
     )
 
 
-def _complaint(node: Status, seen: Survey, managed: bool) -> str:
+def _explain_unhealthy(node: Status, survey: Survey, managed: bool) -> str:
+    """Return why a node is unhealthy, or an empty string."""
     if why := why_unusable(node):
         return why
     if not node.initialized:
         return "is not initialized"
     if node.sealed:
         return "is sealed"
-    if any(one.node_id == node.node_id and not one.votes for one in seen.peers):
+    if any(peer.node_id == node.node_id and not peer.votes for peer in survey.peers):
         return "is not a voter yet"
-    # Nobody admits a static member, so only its health can stop a downgrade. An upgrade that an
-    # election has overtaken leaves older voters too, and must go on: so a quorum stays healthy.
-    older = [] if managed else seen.older_voters()
-    others = [one for one in seen.working() if one not in older]
-    if seen.active and node in older and len(others) >= quorum(len(seen.peers)):
-        return why_older(node, seen.active)
+    # A static member has no admission check, so only reporting it as unhealthy stops a downgrade.
+    # But an election during an upgrade also leaves older voters, and that upgrade must continue.
+    # So older voters count as unhealthy only if the others form a quorum.
+    older = [] if managed else survey.older_voters()
+    others = [voter for voter in survey.working() if voter not in older]
+    if survey.active and node in older and len(others) >= quorum(len(survey.peers)):
+        return why_older(node, survey.active)
     return ""
 
 
-def _why_no_list(seen: Survey) -> str:
-    nodes = seen.statuses
-    if seen.denied:
+def _explain_missing_member_list(survey: Survey) -> str:
+    nodes = survey.statuses
+    if survey.denied:
         return "Vault did not return the member list."
-    if len({one.cluster for one in nodes if one.cluster}) > 1 and not own_cluster(nodes):
-        sides = comma_list(f"{one.address} ({one.cluster})" for one in nodes if one.cluster)
+    if len({node.cluster for node in nodes if node.cluster}) > 1 and not own_cluster(nodes):
+        sides = comma_list(f"{node.address} ({node.cluster})" for node in nodes if node.cluster)
         return (
             f"The nodes are in different Vault clusters: {sides}. Stop the nodes that are not in "
             "your cluster."
         )
-    if nodes and not seen.unreachable and not any(one.initialized for one in nodes):
+    if nodes and not survey.unreachable and not any(node.initialized for node in nodes):
         return "Vault is not initialized. Run `vault operator init` against one task."
-    sealed = (f"{one.address} is sealed" for one in nodes if one.initialized and one.sealed)
-    why = "; ".join((*sealed, *(one.why for one in seen.unreachable)))
-    if any(one.refused or any(one.denied) for one in seen.unreachable):
+    sealed = (f"{node.address} is sealed" for node in nodes if node.initialized and node.sealed)
+    why = "; ".join((*sealed, *(node.why for node in survey.unreachable)))
+    if any(node.refused or any(node.denied) for node in survey.unreachable):
         return f"None of the Vault nodes that accepted the request is active ({why})."
     return f"Vault has no active node ({why or 'an election may be in progress'})."
 
 
-def _unsupported(seen: Survey, managed: bool) -> tuple[str, ...]:
-    """What is wrong with the cluster as a whole. One standby's trouble is a complaint, so that it
-    can be replaced."""
-    found = [seen.denied] if seen.denied else []
-    if active := seen.active:
+def _list_unsupported_reasons(survey: Survey, managed: bool) -> tuple[str, ...]:
+    """List the problems that affect the whole cluster. A single standby's problem only makes that
+    node unhealthy, so that it can be replaced."""
+    reasons = [survey.denied] if survey.denied else []
+    if active := survey.active:
         if why := why_unusable(active):
-            found.append(f"{active.address} {why}.")
+            reasons.append(f"{active.address} {why}.")
         if managed and active.seal == "shamir":
-            found.append(
+            reasons.append(
                 "Vault uses a Shamir seal, so new tasks cannot unseal automatically. Migrate to "
                 "auto-unseal with AWS KMS, or use static membership and unseal each node manually."
             )
-        return tuple(found)
-    nodes = [one for one in seen.statuses if not one.removed]
-    found += [f"{one.address} {why_unusable(one)}." for one in nodes if one.storage != "raft"][:1]
-    sealed = [one.address for one in nodes if one.initialized and one.sealed]
-    if len(sealed) > sum(not one.sealed for one in nodes):
-        found.append(
+        return tuple(reasons)
+    nodes = [node for node in survey.statuses if not node.removed]
+    reasons += [
+        f"{node.address} {why_unusable(node)}." for node in nodes if node.storage != "raft"
+    ][:1]
+    sealed = [node.address for node in nodes if node.initialized and node.sealed]
+    if len(sealed) > sum(not node.sealed for node in nodes):
+        reasons.append(
             f"Vault is sealed on {comma_list(sealed)}. Unseal it. If you use auto-unseal, check "
             "Vault's log to see why the key could not be used."
         )
-    if not seen.statuses:
-        found += [one.denied[1] for one in seen.unreachable if any(one.denied)][:1]
-    return (*found, *tls_troubles(seen.unreachable))
+    if not survey.statuses:
+        reasons += [node.denied[1] for node in survey.unreachable if any(node.denied)][:1]
+    return (*reasons, *tls_troubles(survey.unreachable))

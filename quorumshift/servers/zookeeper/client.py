@@ -43,8 +43,8 @@ class Session:
         self._xid = 0
         self.zxid = 0
         self._awaited: deque[int] = deque()
-        self._write(Connect(0, 0, _SESSION_MILLISECONDS, 0, bytes(16), False).serialize())
-        accepted, _ = Connect.deserialize(self._reply(), 0)
+        self._write_frames(Connect(0, 0, _SESSION_MILLISECONDS, 0, bytes(16), False).serialize())
+        accepted, _ = Connect.deserialize(self._read_frame(), 0)
         self.server_byte: int = accepted.session_id >> 56 & 0xFF
         """The last byte of the server's id (``SessionTrackerImpl.initializeNextSessionId``). The
         word ``conf`` has the whole id, but is switched off by default."""
@@ -55,7 +55,7 @@ class Session:
         return self.receive(request)
 
     def send(self, request: Any, times: int = 1) -> None:
-        """Send a request so many times, without waiting. Each needs one :meth:`receive`."""
+        """Send a request ``times`` times without waiting. Call :meth:`receive` once for each."""
         messages = []
         for _ in range(times):
             self._xid += 1
@@ -63,11 +63,11 @@ class Session:
             messages.append(
                 struct.pack("!ii", self._awaited[-1], request.type) + request.serialize()
             )
-        self._write(*messages)
+        self._write_frames(*messages)
 
     def receive(self, request: Any) -> Any:
         """Return the result of the oldest open request. Raises ``ZookeeperError``."""
-        reply = self._reply()
+        reply = self._read_frame()
         header, offset = ReplyHeader.deserialize(reply, 0)
         if header.xid != self._awaited.popleft():
             raise ValueError("the response does not match the request")
@@ -76,19 +76,21 @@ class Session:
             raise EXCEPTIONS.get(header.err, ZookeeperError)(header.err)
         return request.deserialize(reply, offset) if len(reply) > offset else None
 
-    def _write(self, *messages: bytes) -> None:
-        self._connection.sendall(b"".join(_LENGTH.pack(len(one)) + one for one in messages))
+    def _write_frames(self, *messages: bytes) -> None:
+        self._connection.sendall(
+            b"".join(_LENGTH.pack(len(message)) + message for message in messages)
+        )
 
-    def _reply(self) -> bytes:
-        (size,) = _LENGTH.unpack(self._read(_LENGTH.size))
+    def _read_frame(self) -> bytes:
+        (size,) = _LENGTH.unpack(self._read_exactly(_LENGTH.size))
         if not 0 < size <= MOST_BYTES:
             raise ValueError("not a valid ZooKeeper response")
-        return self._read(size)
+        return self._read_exactly(size)
 
-    def _read(self, size: int) -> bytes:
-        if len(found := self._reader.read(size)) < size:
+    def _read_exactly(self, size: int) -> bytes:
+        if len(data := self._reader.read(size)) < size:
             raise ConnectionError("the server closed the connection")
-        return found
+        return data
 
 
 class ZooKeeperClient:
@@ -99,8 +101,8 @@ class ZooKeeperClient:
         self.access = access or Access()
 
     def word(self, address: str, word: str, deadline: Deadline) -> str:
-        """Return the server's answer to a four-letter word."""
-        with self._connected(address, deadline) as connection:
+        """Send a four-letter command, such as ``srvr``, and return the response."""
+        with self._connect(address, deadline) as connection:
             connection.sendall(word.encode())
             answer = io.BufferedReader(DeadlineReader(connection, deadline)).read(MOST_BYTES)
             return answer.decode(errors="replace")
@@ -108,27 +110,26 @@ class ZooKeeperClient:
     @contextlib.contextmanager
     def session(self, address: str, deadline: Deadline) -> Iterator[Session]:
         """Open a session, as the secret's user if there is one. Also raises ``ZookeeperError``."""
-        with self._connected(address, deadline) as connection:
-            session, known = Session(connection, deadline), self.access.known
+        with self._connect(address, deadline) as connection:
+            session, credentials = Session(connection, deadline), self.access.known
             try:
-                for one in (
-                    one for one in known.logins if one.username
-                ):  # it has the rights of all
-                    session.call(Auth(0, "digest", f"{one.username}:{one.password}"))
+                # The session gets the combined permissions of all logins.
+                for login in (login for login in credentials.logins if login.username):
+                    session.call(Auth(0, "digest", f"{login.username}:{login.password}"))
                 yield session
             except ZookeeperError:
-                _close(session)
+                _close_quietly(session)
                 raise
-            _close(session)
+            _close_quietly(session)
 
     @contextlib.contextmanager
-    def _connected(self, address: str, deadline: Deadline) -> Iterator[socket.socket]:
+    def _connect(self, address: str, deadline: Deadline) -> Iterator[socket.socket]:
         host, port = endpoint(address, self.port)
         connection = connect(host, port, deadline.remaining(), self.access.security)
         with connection, awaiting_reply(port, deadline.seconds, struct.error, IndexError):
             yield connection
 
 
-def _close(session: Session) -> None:
+def _close_quietly(session: Session) -> None:
     with contextlib.suppress(OSError, ValueError, struct.error, ZookeeperError):
         session.call(CloseInstance)

@@ -27,23 +27,23 @@ class Admin:
     """The AdminServer's port. It must match ZooKeeper's ``admin.serverPort`` setting."""
 
 
-def _check(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_configuration(configuration: Configuration, source: ConfigSource) -> None:
     raft = configuration.raft
     if configuration.layout.has_load_balancer:
-        origin.refuse(
+        source.refuse(
             "raft.dialect",
             '"zookeeper" does not support blue/green deployments, because the load balancer can '
             'only shift HTTP traffic. Set deployment.engine = "rolling"',
         )
     if raft.snapshot_days and not raft.secret:
-        origin.refuse(
+        source.refuse(
             "raft.snapshot_days",
             "requires raft.secret, because ZooKeeper only sends snapshots to an authenticated "
             f"user ({PAGE})",
         )
     if not raft.launcher:
         if configuration.membership != STATIC:
-            origin.refuse(
+            source.refuse(
                 "raft.launcher",
                 "must be true with managed membership, because the launcher assigns each new task "
                 "its myid. To run without the launcher, list one service per node in "
@@ -51,13 +51,13 @@ def _check(configuration: Configuration, origin: ConfigSource) -> None:
             )
         return
     if not configuration.discovery.cloud_map and not configuration.adopt.service:
-        origin.refuse(
+        source.refuse(
             "raft.launcher",
             "requires discovery.cloud_map so that the tasks can find each other. Add cloud_map = "
             f'"{configuration.service.name}.internal" to [discovery]',
         )
     if not raft.bootstrap_port or raft.recovery_port:
-        origin.refuse(
+        source.refuse(
             "raft.launcher",
             "requires raft.bootstrap_port to be set and raft.recovery_port to be unset. The "
             "launcher can start an ensemble, but cannot recover one that has lost its quorum",
@@ -73,7 +73,7 @@ KEYS = ConfigExtension(
         "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT},
-    check=_check,
+    check=_check_configuration,
     drafted_if_managed=(
         f"launcher = true # TO DO: a shared service needs the launcher in its image ({PAGE})",
         "bootstrap_port = 2381",

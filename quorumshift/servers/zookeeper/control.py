@@ -48,72 +48,78 @@ class ZooKeeperRaft:
         return self._nodes.observe(addresses)[0]
 
     def compare(self, addresses: Sequence[str]) -> Comparison:
-        """See ``ports.raft.Comparing``."""
+        """Check whether the servers have the same data."""
         return ZooKeeperCopies(self._client).compare(addresses)
 
     def why_unreachable(self, address: str) -> str:
-        """See ``ports.CheckedRaft``."""
+        """Return why a server's status can't be read, or an empty string."""
         view = self.observe([address])
         return "" if address in view.reports else " ".join(view.unknown)
 
     def admit(self, address: str, via: Sequence[str]) -> None:
-        """List the node at ``address`` as an observer, with the ports of the others."""
-        what = f"add {address} as an observer"
-        view, source = self._confirmed(what, via)
-        ensemble = source.ensemble
-        for raft_id, listed in ensemble.servers.items():
-            if listed.host == address:
-                if not listed.votes or find(raft_id, view)[0]:
+        """Add the node at ``address`` as an observer, with an unused ID and the same ports as a
+        voter. Do nothing if it's already an observer or a responding voter."""
+        action = f"add {address} as an observer"
+        view, leader = self._require_leader(action, via)
+        ensemble = leader.ensemble
+        for raft_id, server in ensemble.servers.items():
+            if server.host == address:
+                if not server.votes or find(raft_id, view)[0]:
                     return
                 raise ChangeRefused(
-                    f"Cannot {what}: member {raft_id} already has that address. Remove that "
+                    f"Cannot {action}: member {raft_id} already has that address. Remove that "
                     "member first"
                 )
-        taken = {int(one) & 0xFF for one in ensemble.servers}
-        free = [one for one in _IDS if one not in taken]
-        # Not the lowest one: a server that was just removed may still run under it.
-        raft_id = str(free[ensemble.version % len(free)])
-        like = ensemble.servers[min(ensemble.voters)]
-        client = f";{url_host(address)}:{like.client.rpartition(':')[2]}"
-        line = _line(raft_id, Server(address, like.ports, client, votes=False))
-        self._reconfigure(what, source, line, "", lambda now: raft_id in now.servers)
+        # A session reveals only the last byte of its server's ID, so that byte must be unique.
+        used_ids = {int(server_id) & 0xFF for server_id in ensemble.servers}
+        free_ids = [server_id for server_id in _IDS if server_id not in used_ids]
+        # Don't always take the lowest free ID: a server that was just removed may still use it.
+        raft_id = str(free_ids[ensemble.version % len(free_ids)])
+        template = ensemble.servers[min(ensemble.voters)]
+        client = f";{url_host(address)}:{template.client.rpartition(':')[2]}"
+        line = _line(raft_id, Server(address, template.ports, client, votes=False))
+        self._reconfigure(action, leader, line, "", lambda updated: raft_id in updated.servers)
 
     def promote(self, raft_id: str, via: Sequence[str]) -> None:
         """Make an observer a participant. It drops its clients, and follows again at once."""
-        what = f"promote member {raft_id}"
-        view, source = self._confirmed(what, via)
-        server = source.ensemble.servers.get(raft_id)
+        action = f"promote member {raft_id}"
+        view, leader = self._require_leader(action, via)
+        server = leader.ensemble.servers.get(raft_id)
         if server is None:
-            raise ChangeRefused(f"Cannot {what}: member not found. Check the current member list")
+            raise ChangeRefused(f"Cannot {action}: member not found. Check the current member list")
         if server.votes:
             return
         if find(raft_id, view)[0] is None:
             raise Transient(
-                f"Cannot {what}: the member has not started, or is not in sync. {LOOK_AGAIN}"
+                f"Cannot {action}: the member has not started, or is not in sync. {LOOK_AGAIN}"
             )
-        _require_quorum(what, source.ensemble.voters | {raft_id}, view)
+        _require_quorum(action, leader.ensemble.voters | {raft_id}, view)
         line = _line(raft_id, replace(server, votes=True))
-        self._reconfigure(what, source, line, "", lambda now: raft_id in now.voters)
+        self._reconfigure(action, leader, line, "", lambda updated: raft_id in updated.voters)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Raise: ZooKeeper has no call for it."""
-        what = f"transfer leadership to member {raft_id}"
-        self._confirmed(what, via)
+        action = f"transfer leadership to member {raft_id}"
+        self._require_leader(action, via)
         raise ChangeRefused(
-            f"Cannot {what}: ZooKeeper does not support leadership transfer. Stop the leader "
+            f"Cannot {action}: ZooKeeper does not support leadership transfer. Stop the leader "
             "instead"
         )
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Remove a member, unless it leads. Its server goes on serving, without a vote."""
-        what = f"remove member {raft_id}"
-        view, source = self._confirmed(what, via)
-        if raft_id in source.ensemble.servers:
-            refuse_if_leader(what, raft_id, view)
-            _require_quorum(what, source.ensemble.voters - {raft_id}, view)
-            self._reconfigure(what, source, "", raft_id, lambda now: raft_id not in now.servers)
+        action = f"remove member {raft_id}"
+        view, leader = self._require_leader(action, via)
+        if raft_id in leader.ensemble.servers:
+            refuse_if_leader(action, raft_id, view)
+            _require_quorum(action, leader.ensemble.voters - {raft_id}, view)
+            self._reconfigure(
+                action, leader, "", raft_id, lambda updated: raft_id not in updated.servers
+            )
 
-    def _confirmed(self, what: str, via: Sequence[str]) -> tuple[RaftView, Status]:
+    def _require_leader(self, what: str, via: Sequence[str]) -> tuple[RaftView, Status]:
+        """Observe the ensemble before a change, and return the view and the leader's status. Raise
+        unless the leader confirms the member list. ``action`` describes the change for errors."""
         view, source = self._nodes.observe(via)
         if view.unsupported:
             raise ChangeRefused(f"Cannot {what}: {' '.join(view.unsupported)}")
@@ -124,24 +130,36 @@ class ZooKeeperRaft:
         return view, source
 
     def _reconfigure(
-        self, what: str, leader: Status, joins: str, leaves: str, done: Callable[[Ensemble], bool]
+        self,
+        action: str,
+        leader: Status,
+        joining_line: str,
+        leaving_id: str,
+        is_applied: Callable[[Ensemble], bool],
     ) -> None:
-        at = leader.address
+        """Send ``reconfig`` to the leader, to add or update ``joining_line`` or to remove
+        ``leaving_id``. If the connection fails, ``is_applied`` checks whether the member list
+        changed anyway."""
+        address = leader.address
         try:
-            with self._client.session(at, Deadline(self._timeout)) as session:
-                session.call(Reconfig(joins, leaves, None, leader.ensemble.version))
+            with self._client.session(address, Deadline(self._timeout)) as session:
+                session.call(Reconfig(joining_line, leaving_id, None, leader.ensemble.version))
         except NoAuthError:
-            raise ChangeRefused(f"Cannot {what}: {at} denied permission. {NEEDS_RIGHTS}") from None
+            raise ChangeRefused(
+                f"Cannot {action}: {address} denied permission. {NEEDS_RIGHTS}"
+            ) from None
         except BadArgumentsError:
             raise ChangeRefused(
-                f"Cannot {what}: {at} rejected the change as invalid. {READ_THE_LOG}"
+                f"Cannot {action}: {address} rejected the change as invalid. {READ_THE_LOG}"
             ) from None
         except ZookeeperError as error:  # another change came first, or a server is not in sync
-            raise Transient(f"Cannot {what}: {at} returned {error!r}. {LOOK_AGAIN}") from None
-        except CallFailed as error:  # it may have been made
-            now = self._nodes.ask(at)
-            if isinstance(now, UnreachableReason) or not done(now.ensemble):
-                raise Transient(f"Cannot {what}: {at}: {error}. {LOOK_AGAIN}") from None
+            raise Transient(
+                f"Cannot {action}: {address} returned {error!r}. {LOOK_AGAIN}"
+            ) from None
+        except CallFailed as error:  # the change may have been applied anyway
+            status = self._nodes.ask(address)
+            if isinstance(status, UnreachableReason) or not is_applied(status.ensemble):
+                raise Transient(f"Cannot {action}: {address}: {error}. {LOOK_AGAIN}") from None
 
 
 def _line(raft_id: str, server: Server) -> str:
@@ -149,11 +167,11 @@ def _line(raft_id: str, server: Server) -> str:
     return f"server.{raft_id}={url_host(server.host)}{server.ports}:{role}{server.client}"
 
 
-def _require_quorum(what: str, voters: frozenset[str], view: RaftView) -> None:
+def _require_quorum(action: str, voters: frozenset[str], view: RaftView) -> None:
     """Raise ``Transient`` unless a quorum of these voters has answered."""
     answering = voters & {report.raft_id for report in view.reports.values()}
     if len(answering) < quorum(len(voters)):
         raise Transient(
-            f"Cannot {what}: only {len(answering)} of the {len(voters)} voters in the new "
+            f"Cannot {action}: only {len(answering)} of the {len(voters)} voters in the new "
             f"configuration responded, which is not a quorum. {LOOK_AGAIN}"
         )

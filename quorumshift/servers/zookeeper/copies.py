@@ -32,7 +32,7 @@ from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.servers.zookeeper.client import Session, ZooKeeperClient
 from quorumshift.servers.zookeeper.nodes import CONFIG
 
-_DIGEST_EVERY = 128
+_DIGEST_INTERVAL_ZXIDS = 128
 _READS_AT_ONCE = 50
 """Reads that are sent together meet consecutive zxids, however fast the writes come."""
 _NO_CHANGE = Transaction([CheckVersion(CONFIG, -1)])
@@ -67,7 +67,7 @@ class ZooKeeperCopies:
             return cannot_tell_now("There are no members to query")
         try:
             self._client.access.refresh(self._seconds)
-            return self._compare(addresses, Deadline(self._seconds))
+            return self._compare_servers(addresses, Deadline(self._seconds))
         except NoAuthError:
             return can_never_tell(
                 "the ZooKeeper user cannot read the root znode (/). Grant read access, or "
@@ -78,7 +78,8 @@ class ZooKeeperCopies:
         except ZookeeperError as error:
             return cannot_tell_now(f"A server returned {error!r}")
 
-    def _compare(self, addresses: Sequence[str], deadline: Deadline) -> Comparison:
+    def _compare_servers(self, addresses: Sequence[str], deadline: Deadline) -> Comparison:
+        """Compare the digests, and also the znode counts unless every server has a digest."""
         for address in addresses:
             if "version: 3.5." in self._client.word(address, "srvr", deadline):
                 return can_never_tell(
@@ -86,12 +87,13 @@ class ZooKeeperCopies:
                 )
         with contextlib.ExitStack() as stack:
             sessions = {
-                at: stack.enter_context(self._client.session(at, deadline)) for at in addresses
+                address: stack.enter_context(self._client.session(address, deadline))
+                for address in addresses
             }
-            digests = self._digests(sessions, deadline)
+            digests = self._read_digests(sessions, deadline)
             if digests and len(digests.values) == len(sessions):
                 return compare(digests.subject, [digests], _REMEDY)
-            counts = _counts(sessions, deadline.remaining() / 2)
+            counts = _read_znode_counts(sessions, deadline.remaining() / 2)
         if counts is None:
             return cannot_tell_now(
                 "The write rate is too high to read all servers at the same zxid. To compare them "
@@ -99,35 +101,41 @@ class ZooKeeperCopies:
             )
         return compare(counts.subject, filter(None, (counts, digests)), _REMEDY)
 
-    def _digests(self, sessions: Mapping[str, Session], deadline: Deadline) -> Reading | None:
-        """The digests of those servers that have one at the next zxid; ``None``: none has."""
+    def _read_digests(self, sessions: Mapping[str, Session], deadline: Deadline) -> Reading | None:
+        """Commit no-op transactions up to the next zxid that gets a digest, and read each server's
+        digest for it. Return ``None`` if no server provides one."""
 
-        def listed(address: str) -> str:
+        def read_hashes(address: str) -> str:
             return self._client.word(address, "hash", deadline)
 
-        if not (allowing := [at for at in sessions if "whitelist" not in listed(at)]):
+        if not (
+            hash_enabled := [
+                address for address in sessions if "whitelist" not in read_hashes(address)
+            ]
+        ):
             return None
-        first = sessions[allowing[0]]
-        first.call(_NO_CHANGE)
-        missing = -first.zxid % _DIGEST_EVERY
-        zxid = first.zxid + missing
-        first.send(_NO_CHANGE, missing)
-        for _ in range(missing):
-            first.receive(_NO_CHANGE)
+        session = sessions[hash_enabled[0]]
+        session.call(_NO_CHANGE)
+        padding = -session.zxid % _DIGEST_INTERVAL_ZXIDS
+        zxid = session.zxid + padding
+        session.send(_NO_CHANGE, padding)
+        for _ in range(padding):
+            session.receive(_NO_CHANGE)
         values = {}
-        for address in allowing:
+        for address in hash_enabled:
             sessions[address].call(_NO_CHANGE)  # its reply comes after all earlier commits
-            found = re.search(rf"^{zxid:x}: (-?\d+)$", listed(address), re.M)
-            if found and int(found[1]):  # 0 with digest.enabled=false
-                values[address] = f"digest {found[1]}"
+            match = re.search(rf"^{zxid:x}: (-?\d+)$", read_hashes(address), re.M)
+            if match and int(match[1]):  # 0 with digest.enabled=false
+                values[address] = f"digest {match[1]}"
         return Reading(f"the znode digest at zxid {zxid:#x}", values) if values else None
 
 
-def _counts(sessions: Mapping[str, Session], seconds: float) -> Reading | None:
-    """The numbers of znodes at one zxid; ``None``: the servers answered at no common one."""
-    request, ends = _CountZnodes(), time.monotonic() + seconds
-    counts: dict[str, dict[int, int]] = {at: {} for at in sessions}
-    while time.monotonic() < ends:
+def _read_znode_counts(sessions: Mapping[str, Session], seconds: float) -> Reading | None:
+    """Count every server's znodes at the same zxid. Return ``None`` if the servers don't respond at
+    a common zxid within ``seconds``."""
+    request, deadline = _CountZnodes(), time.monotonic() + seconds
+    counts: dict[str, dict[int, int]] = {address: {} for address in sessions}
+    while time.monotonic() < deadline:
         for session in sessions.values():
             session.send(request, _READS_AT_ONCE)
         for address, session in sessions.items():
@@ -136,6 +144,6 @@ def _counts(sessions: Mapping[str, Session], seconds: float) -> Reading | None:
                 counts[address][session.zxid] = count
         if common := set.intersection(*map(set, counts.values())):
             zxid = max(common)
-            values = {at: f"{its[zxid]:,} znodes" for at, its in counts.items()}
+            values = {address: f"{by_zxid[zxid]:,} znodes" for address, by_zxid in counts.items()}
             return Reading(f"the number of znodes at zxid {zxid:#x}", values)
     return None

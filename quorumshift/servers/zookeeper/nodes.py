@@ -61,7 +61,7 @@ _NEEDS_SIGN_IN = (
     f"quorumshift does not support SASL. See {PAGE} to set up password authentication"
 )
 _NO_LEADER = "has no leader"
-_NO_VERSION = 2**31 - 1
+_IMPOSSIBLE_VERSION = 2**31 - 1
 """A version that neither the member list nor its znode has, so that a write with it must fail."""
 _SERVER = re.compile(r"server\.(\d+)=(\[[^\]]+\]|[^:]+)(:\d+:\d+)[^;]*?(:observer)?(;.*)?")
 _ANY_ADDRESS = ("0.0.0.0", "::")
@@ -88,7 +88,7 @@ class Ensemble:
     @property
     def voters(self) -> frozenset[str]:
         """The ids of the participants."""
-        return frozenset(one for one, server in self.servers.items() if server.votes)
+        return frozenset(server_id for server_id, server in self.servers.items() if server.votes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +111,7 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class Unsupported(UnreachableReason):
-    """A server that waiting cannot make readable."""
+    """A server that can't be read, for a reason that waiting won't fix."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,10 +123,10 @@ def read_ensemble(text: str) -> Ensemble:
     """Parse ``/zookeeper/config``. Raises ``ValueError``."""
     servers, version = {}, None
     for line in text.split():
-        if found := _SERVER.fullmatch(line):
-            host = found[2].strip("[]")
+        if match := _SERVER.fullmatch(line):
+            host = match[2].strip("[]")
             host = ip_address(host) or host
-            servers[found[1]] = Server(host, found[3], found[5] or "", not found[4])
+            servers[match[1]] = Server(host, match[3], match[5] or "", not match[4])
         elif re.fullmatch(r"version=[0-9a-f]+", line):
             version = int(line.removeprefix("version="), 16)
         elif line.startswith(("group.", "weight.")):
@@ -135,7 +135,7 @@ def read_ensemble(text: str) -> Ensemble:
             raise ValueError(f"could not parse {line[:LONGEST_TEXT]!r}")
     if version is None or not servers:
         raise ValueError("the server entries or the version are missing")
-    if len({int(one) & 0xFF for one in servers}) < len(servers):
+    if len({int(server_id) & 0xFF for server_id in servers}) < len(servers):
         raise ValueError("two server IDs have the same last byte. Use IDs from 1 to 255")
     return Ensemble(servers, version)
 
@@ -148,19 +148,24 @@ class Nodes:
         self._client, self._timeout, self._managed = client, timeout, managed
 
     def observe(self, addresses: Sequence[str]) -> tuple[RaftView, Status | None]:
-        """Return the view, and the server whose member list it has. Never raises."""
-        if nothing := view_if_unqueryable(addresses, self._client.access.refresh):
-            return nothing, None
-        asked = list(dict.fromkeys(addresses))
-        answers = dict(zip(asked, in_parallel(self.ask, asked), strict=True))
+        """Query these servers, and any other members that they list. Return the view, and the
+        status of the server that supplied its member list. Never raises."""
+        if empty_view := view_if_unqueryable(addresses, self._client.access.refresh):
+            return empty_view, None
+        targets = list(dict.fromkeys(addresses))
+        answers = dict(zip(targets, in_parallel(self.ask, targets), strict=True))
         view, source = combine(answers, static=not self._managed)
-        # A member that answers and is no task must not be taken for dead, and removed.
-        heard = {report.raft_id for report in view.reports.values()}
-        silent = {one.address for one in view.members if one.raft_id not in heard} - answers.keys()
-        if more := [one for one in silent if ip_address(one) and not has_port(asked[0])]:
-            answers |= dict(zip(more, in_parallel(self.ask, more), strict=True))
+        # A member outside the given addresses may be alive. Query it, so it isn't removed as dead.
+        responding_ids = {report.raft_id for report in view.reports.values()}
+        unqueried = {
+            member.address for member in view.members if member.raft_id not in responding_ids
+        } - answers.keys()
+        if extra_targets := [
+            address for address in unqueried if ip_address(address) and not has_port(targets[0])
+        ]:
+            answers |= dict(zip(extra_targets, in_parallel(self.ask, extra_targets), strict=True))
             view, source = combine(answers, static=not self._managed)
-        listed = {one.address for one in view.members}
+        listed = {member.address for member in view.members}
         if source and ip_address(source.address) and not listed & view.reports.keys():
             why = (
                 f"{source.address} is committing writes, but none of the servers in its member "
@@ -176,18 +181,20 @@ class Nodes:
         """Return the server's status, or why it has none."""
         deadline = Deadline(self._timeout)
         try:
-            said = self._client.word(address, "srvr", deadline)
-            if not said:
+            srvr_output = self._client.word(address, "srvr", deadline)
+            if not srvr_output:
                 raise NoReply("the server closed the connection")
         except Untrusted as error:
             return UnreachableReason(f"{address}: {error}", untrusted=address)
         except CallFailed as error:
-            plain = isinstance(error, NoReply) and not self._client.access.speaks_tls
+            sent_plaintext = isinstance(error, NoReply) and not self._client.access.speaks_tls
             # A TLS port stays silent, because a record's header is longer than a word.
-            secure = plain and speaks_tls(address, self._client.port, self._timeout / 2)
-            return UnreachableReason(f"{address}: {error}", tls_at=address if secure else "")
+            needs_tls = sent_plaintext and speaks_tls(address, self._client.port, self._timeout / 2)
+            return UnreachableReason(f"{address}: {error}", tls_at=address if needs_tls else "")
         try:
-            return _refusal(address, said) or self._status(address, said, deadline)
+            return _find_srvr_problem(address, srvr_output) or self._status(
+                address, srvr_output, deadline
+            )
         except CallFailed as error:
             return UnreachableReason(f"{address} could not commit a test write: {error}")
         except NoAuthError:
@@ -199,44 +206,57 @@ class Nodes:
         except ValueError as error:
             return Unsupported(f"Cannot use the member list from {address}: {error}")
 
-    def _status(self, address: str, said: str, deadline: Deadline) -> Status | UnreachableReason:
-        fields = dict(re.findall(r"^(\w+): (\w+)", said, re.M))
+    def _status(
+        self, address: str, srvr_output: str, deadline: Deadline
+    ) -> Status | UnreachableReason:
+        """Commit a no-op transaction through a server, then read its member list and identify it.
+
+        The upper 32 bits of a zxid are the epoch. A session reveals only the last byte of the
+        server's ID.
+        """
+        fields = dict(re.findall(r"^(\w+): (\w+)", srvr_output, re.M))
         with self._client.session(address, deadline) as session:
             _commit(session, CheckVersion(CONFIG, -1))
-            listed, _ = session.call(GetData(CONFIG, None))
+            config_data, _ = session.call(GetData(CONFIG, None))
             zxid, mode = session.zxid, fields["Mode"]
-            obstacle = _obstacle(session) if self._managed and mode == "leader" else ""
+            obstacle = (
+                _explain_reconfig_refusal(session) if self._managed and mode == "leader" else ""
+            )
         if mode == "leader" and int(fields["Zxid"], 16) >> 32 != zxid >> 32:
             return UnreachableReason(
                 f"{address} reported itself as the leader, but an election finished during the "
                 "check"
             )
-        ensemble = read_ensemble((listed or b"").decode())
-        own = (one for one in ensemble.servers if int(one) & 0xFF == session.server_byte)
-        raft_id = next(own, str(session.server_byte))
-        users = max(0, int(fields["Connections"]) - 1)  # one is ours
-        return Status(address, raft_id, mode, zxid, ensemble, users, obstacle)
+        ensemble = read_ensemble((config_data or b"").decode())
+        matching_ids = (
+            server_id
+            for server_id in ensemble.servers
+            if int(server_id) & 0xFF == session.server_byte
+        )
+        raft_id = next(matching_ids, str(session.server_byte))
+        clients = max(0, int(fields["Connections"]) - 1)  # one is ours
+        return Status(address, raft_id, mode, zxid, ensemble, clients, obstacle)
 
 
-def _refusal(address: str, said: str) -> UnreachableReason | None:
-    """Why the answer to ``srvr`` shows that no session is worth opening."""
-    if "not currently serving" in said or "Mode: read-only" in said:
+def _find_srvr_problem(address: str, srvr_output: str) -> UnreachableReason | None:
+    """Return a reason if the ``srvr`` output shows that opening a session is pointless."""
+    if "not currently serving" in srvr_output or "Mode: read-only" in srvr_output:
         return UnreachableReason(f"{address} {_NO_LEADER}")
-    found = re.search(
+    match = re.search(
         r"\AZookeeper version: (\d+)\.(\d+)\..*^Connections: \d+$.*^Zxid: 0x[0-9a-f]+$"
         r".*^Mode: (leader|follower|observer|standalone)$",
-        said,
+        srvr_output,
         re.M | re.S,
     )
-    if not found:
+    if not match:
         return Unsupported(
-            f"{address} returned an unexpected response to srvr: {said[:LONGEST_TEXT]!r}. Check "
+            f"{address} returned an unexpected response to srvr: {srvr_output[:LONGEST_TEXT]!r}. Check "
             "that raft.port is ZooKeeper's client port"
         )
-    if not OLDEST <= (int(found[1]), int(found[2])) < TOO_NEW:
-        return Unsupported(f"{address} runs ZooKeeper {found[1]}.{found[2]}, but {SUPPORTED}")
+    if not OLDEST <= (int(match[1]), int(match[2])) < TOO_NEW:
+        return Unsupported(f"{address} runs ZooKeeper {match[1]}.{match[2]}, but {SUPPORTED}")
     return (
-        Standalone(f"{address} is running in standalone mode") if found[3] == "standalone" else None
+        Standalone(f"{address} is running in standalone mode") if match[3] == "standalone" else None
     )
 
 
@@ -247,16 +267,19 @@ def _commit(session: Session, operation: object) -> None:
             raise result
 
 
-def _obstacle(session: Session) -> str:
-    """Why ``reconfig`` would be refused, found with two writes that cannot succeed. ``reconfig``
-    compares the version before it checks the rights, and ``setData`` after."""
+def _explain_reconfig_refusal(session: Session) -> str:
+    """Return why ZooKeeper would refuse ``reconfig``, or an empty string.
+
+    This tries two writes that can't succeed. ``reconfig`` shows whether the feature is enabled, but
+    checks the version before the permissions, so ``setData`` is needed to test those.
+    """
     try:
-        session.call(Reconfig(None, None, None, _NO_VERSION))
+        session.call(Reconfig(None, None, None, _IMPOSSIBLE_VERSION))
     except ZookeeperError as error:
         if error.args == (RECONFIG_DISABLED,):
             return f"Dynamic reconfiguration is disabled in the ensemble. {NEEDS_RECONFIG}"
     try:
-        _commit(session, SetData(CONFIG, b"", _NO_VERSION))
+        _commit(session, SetData(CONFIG, b"", _IMPOSSIBLE_VERSION))
     except NoAuthError:
         return f"ZooKeeper denied permission to change the member list. {NEEDS_RIGHTS}"
     except BadVersionError:
@@ -267,78 +290,87 @@ def _obstacle(session: Session) -> str:
 def combine(
     answers: Mapping[str, Status | UnreachableReason], *, static: bool = False
 ) -> tuple[RaftView, Status | None]:
-    """Return the view of these answers, and the server whose member list it has. Pure."""
-    failed = [one for one in answers.values() if isinstance(one, UnreachableReason)]
-    statuses = [one for one in answers.values() if isinstance(one, Status)]
-    apart = [at for at, one in answers.items() if isinstance(one, Standalone)]
-    if together := [one for one in statuses if len(one.ensemble.servers) > 1]:
-        apart += [one.address for one in statuses if one not in together]
-        statuses = together
-    text = (
+    """Build a view from the servers' answers, without I/O. Also return the status that supplied the
+    member list, which is from the newest epoch and preferably from its leader."""
+    failed = [node for node in answers.values() if isinstance(node, UnreachableReason)]
+    statuses = [node for node in answers.values() if isinstance(node, Status)]
+    standalone = [address for address, node in answers.items() if isinstance(node, Standalone)]
+    if clustered := [node for node in statuses if len(node.ensemble.servers) > 1]:
+        standalone += [node.address for node in statuses if node not in clustered]
+        statuses = clustered
+    standalone_reason = (
         "is running alone instead of joining the ensemble (configure its server list, for example "
         "in ZOO_SERVERS)"
     )
-    others = dict.fromkeys(apart, text)
+    outsiders = dict.fromkeys(standalone, standalone_reason)
     unsupported = (
-        *(f"{one.why}." for one in failed if isinstance(one, Unsupported)),
-        *(f"{one.obstacle}." for one in statuses if one.obstacle),
+        *(f"{node.why}." for node in failed if isinstance(node, Unsupported)),
+        *(f"{node.obstacle}." for node in statuses if node.obstacle),
         *tls_troubles(failed),
     )
     if not statuses:
-        why = f"No server confirmed the member list ({'; '.join(one.why for one in failed)})."
+        why = f"No server confirmed the member list ({'; '.join(node.why for node in failed)})."
         if len(failed) == 1 and failed[0].why.endswith(_NO_LEADER):
             why += (
                 " A leader with leaderServes=no also responds this way, and that setting is not "
                 "supported."
             )
-        return RaftView((), MemberListSource.UNKNOWN, {}, (why,), unsupported, others), None
-    leaders = [one for one in statuses if one.mode == "leader"]
-    source = max(statuses, key=lambda one: (one.epoch, one in leaders, one.zxid))
-    reports = {one.address: _report(one, leaders) for one in statuses}
+        return RaftView((), MemberListSource.UNKNOWN, {}, (why,), unsupported, outsiders), None
+    leaders = [node for node in statuses if node.mode == "leader"]
+    source = max(statuses, key=lambda node: (node.epoch, node in leaders, node.zxid))
+    reports = {node.address: _build_member_status(node, leaders) for node in statuses}
     unknown = []
     if len(leaders) > 1:
         unknown.append(
-            f"{' and '.join(one.address for one in leaders)} are each acting as the leader and "
+            f"{' and '.join(node.address for node in leaders)} are each acting as the leader and "
             "committing writes. If this persists, they are in different ensembles. Configure the "
             "same server list on every node."
         )
-    if not leaders and (idle := [one.why for one in failed if one.why.endswith(_NO_LEADER)]):
+    if not leaders and (
+        leaderless := [node.why for node in failed if node.why.endswith(_NO_LEADER)]
+    ):
         unknown.append(
             "Followers are committing writes, but no server reports being the leader "
-            f"({'; '.join(idle)}). If this persists, the leader is not serving clients "
+            f"({'; '.join(leaderless)}). If this persists, the leader is not serving clients "
             "(leaderServes=no), which is not supported."
         )
-    members = tuple(_members(source.ensemble, statuses, static=static))
+    members = tuple(_locate_members(source.ensemble, statuses, static=static))
     unknown += [
-        one.why_not_located()
-        for one in members
-        if one.address not in reports and not ip_address(one.address)
+        node.why_not_located()
+        for node in members
+        if node.address not in reports and not ip_address(node.address)
     ]
     view = RaftView(
-        members, MemberListSource.CONFIRMED, reports, tuple(unknown), unsupported, others
+        members, MemberListSource.CONFIRMED, reports, tuple(unknown), unsupported, outsiders
     )
     return view, source
 
 
-def _members(
+def _locate_members(
     ensemble: Ensemble, statuses: Sequence[Status], *, static: bool
 ) -> Iterator[RaftMember]:
-    """The members. One that is not listed by its IP address is where it answers. So is a static
-    one: each server goes by its own file, and the stored list may be that of an earlier leader."""
-    where = {one.raft_id: one.address for one in statuses}
+    """Yield the members with their addresses.
+
+    A member that isn't listed by IP address gets the address at which it responded. So does a
+    static member, because each server uses its own file, and the stored list may be an earlier
+    leader's.
+    """
+    address_by_id = {status.raft_id: status.address for status in statuses}
     for raft_id, server in ensemble.servers.items():
         address = f"server.{raft_id}" if server.host in _ANY_ADDRESS else server.host
-        if raft_id in where and (static or not ip_address(address) or has_port(where[raft_id])):
-            address = where[raft_id]
+        if raft_id in address_by_id and (
+            static or not ip_address(address) or has_port(address_by_id[raft_id])
+        ):
+            address = address_by_id[raft_id]
         yield RaftMember(raft_id, address, RaftRole.VOTER if server.votes else RaftRole.LEARNER)
 
 
-def _report(status: Status, leaders: Sequence[Status]) -> MemberStatus:
+def _build_member_status(status: Status, leaders: Sequence[Status]) -> MemberStatus:
     index = status.zxid & 0xFFFFFFFF
     return MemberStatus(
         raft_id=status.raft_id,
         term=status.epoch,
-        leader=next((one.raft_id for one in leaders if one.epoch == status.epoch), None),
+        leader=next((leader.raft_id for leader in leaders if leader.epoch == status.epoch), None),
         last_index=index,
         applied_index=index,
         voters=status.ensemble.voters,

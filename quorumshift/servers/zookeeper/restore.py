@@ -7,13 +7,17 @@ from quorumshift.servers.restore import FILE, Target
 
 
 def steps(target: Target) -> list[ManualStep]:
-    """The file has the old member list too, which fits only a static ensemble."""
+    """List the manual steps that restore a snapshot.
+
+    The snapshot includes the old member list, so only a static ensemble (``target.containers``) can
+    load it directly. Otherwise, the znodes are copied through a standalone server.
+    """
     command = (
         'curl --fail -H "Authorization: digest ${LOGIN:?}" \\',
         "  -H 'Content-Type: application/octet-stream' \\",
         f'  --data-binary @{FILE} "${{ADMIN_URL:?}}/commands/restore"',
     )
-    how = (
+    instructions = (
         "set ADMIN_URL to its AdminServer URL, set LOGIN to the USER:PASSWORD of a user with all "
         "permissions on the root znode, and run this command."
     )
@@ -22,9 +26,9 @@ def steps(target: Target) -> list[ManualStep]:
             ManualStep(
                 "Block all client traffic, then start the servers with empty data directories."
             ),
-            ManualStep(f"For each server, {how}", command),
+            ManualStep(f"For each server, {instructions}", command),
         ]
     return [
-        ManualStep(f"Start a standalone server. Then {how}", command),
+        ManualStep(f"Start a standalone server. Then {instructions}", command),
         ManualStep("Copy that server's znodes, except /zookeeper, to a new ensemble."),
     ]

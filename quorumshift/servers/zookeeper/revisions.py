@@ -1,4 +1,4 @@
-"""Finds the traps that show in a container definition of ZooKeeper's official image."""
+"""Finds unsafe settings in a container definition that uses ZooKeeper's official image."""
 
 from __future__ import annotations
 
@@ -13,31 +13,33 @@ Container = Mapping[str, Any]
 
 
 def judge(container: Container, serving: Container) -> Iterator[Finding]:
-    """See ``ServerKind.judge_container``."""
-    yield from _version(_minor(container), _minor(serving))
-    new, old = _variables(container), _variables(serving)
+    """Yield the problems with a container's version, server ID, member list and health check.
+    ``serving`` is the container definition that it replaces."""
+    yield from _check_minor_version(_parse_minor_version(container), _parse_minor_version(serving))
+    new, old = _read_variables(container), _read_variables(serving)
     if old.get("ZOO_MY_ID") not in (None, new.get("ZOO_MY_ID", "1")):
-        seen = f"ZOO_MY_ID was {old['ZOO_MY_ID']} and is now {new.get('ZOO_MY_ID', 'not set')}"
+        problem = f"ZOO_MY_ID was {old['ZOO_MY_ID']} and is now {new.get('ZOO_MY_ID', 'not set')}"
         yield Finding(
             "server id",
-            seen,
+            problem,
             "keep the previous ID, which the other servers use to identify this node",
         )
-    if (before := _listed(old)) and (after := _listed(new)) != before:
-        seen = (
+    if (before := _list_voter_ids(old)) and (after := _list_voter_ids(new)) != before:
+        problem = (
             f"ZOO_SERVERS changed from {', '.join(before)} to {', '.join(after) or 'an empty list'}"
         )
         fix = "keep the previous list, because servers with different lists could form two quorums"
-        yield Finding("member list", seen, fix)
+        yield Finding("member list", problem, fix)
     command = " ".join((container.get("healthCheck") or {}).get("command") or ())
     if re.search(r"zkServer\.sh\W+status|zkCli\.sh", command):
-        seen = "if the quorum is lost, this check fails on every node and ECS stops all tasks"
+        problem = "if the quorum is lost, this check fails on every node and ECS stops all tasks"
         fix = "check the port instead, for example with `nc -z localhost 2181`"
-        yield Finding("health check", seen, fix, unsure=True)
+        yield Finding("health check", problem, fix, unsure=True)
 
 
-def _version(new: int | None, old: int | None) -> Iterator[Finding]:
-    """A minor version is promised to work beside the one before it, and no other."""
+def _check_minor_version(new: int | None, old: int | None) -> Iterator[Finding]:
+    """Check a change from 3.``old`` to 3.``new``, where ``None`` means unknown. ZooKeeper only
+    promises that a minor version works with the previous one."""
     if new is None:
         return
     if (3, new) < OLDEST:
@@ -52,16 +54,18 @@ def _version(new: int | None, old: int | None) -> Iterator[Finding]:
         yield Finding("version", f"3.{old} to 3.{new} is a downgrade", fix, unsure=True)
 
 
-def _minor(container: Container) -> int | None:
-    found = re.search(r"(?:^|/)zookeeper:3\.(\d+)", container.get("image") or "")
-    return int(found[1]) if found else None
+def _parse_minor_version(container: Container) -> int | None:
+    match = re.search(r"(?:^|/)zookeeper:3\.(\d+)", container.get("image") or "")
+    return int(match[1]) if match else None
 
 
-def _variables(container: Container) -> dict[str, str]:
-    return {one["name"]: one.get("value", "") for one in container.get("environment") or ()}
+def _read_variables(container: Container) -> dict[str, str]:
+    return {
+        variable["name"]: variable.get("value", "")
+        for variable in container.get("environment") or ()
+    }
 
 
-def _listed(variables: Mapping[str, str]) -> list[str]:
-    """The ids of the voters."""
+def _list_voter_ids(variables: Mapping[str, str]) -> list[str]:
     lines = re.findall(r"server\.(\d+)=(\S+)", variables.get("ZOO_SERVERS", ""))
-    return sorted(one for one, rest in lines if ":observer" not in rest)
+    return sorted(server_id for server_id, rest in lines if ":observer" not in rest)

@@ -53,9 +53,9 @@ _RESERVED = re.compile(
     r"|standaloneEnabled|db\.autocreate|forceSnapshotSync|ZOO_MY_ID|ZOO_SERVERS"
 )
 _POLL_SECONDS = 0.25
-_ASK_SECONDS = 1.0
+_QUERY_SECONDS = 1.0
 _STOP_SECONDS = 3.0
-_STARTS = 5
+_MAX_CONSECUTIVE_FAILURES = 5
 """How often the server may fail in a row while the others serve."""
 _STEADY_SECONDS = 60.0
 """After the server has run this long, its failures are counted from zero again."""
@@ -64,15 +64,17 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """A committed member list. ``servers``: id → the rest of its line."""
+    """A committed member list. ``servers`` maps each ID to the value of its ``server.ID`` line."""
 
     version: int
     servers: Mapping[str, str]
 
     def at(self, address: str) -> str:
-        """The id of the member at this address; empty: there is none."""
-        found = (one for one, line in self.servers.items() if line.startswith(f"{address}:"))
-        return next(found, "")
+        """Return the ID of the member at this address, or an empty string."""
+        ids = (
+            server_id for server_id, line in self.servers.items() if line.startswith(f"{address}:")
+        )
+        return next(ids, "")
 
     def admits(self, address: str) -> bool:
         """Whether a new server may start at this address. A participant there belongs to an earlier
@@ -82,12 +84,12 @@ class Listing:
 
 def read_options(arguments: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
     """Return the user's part of ``zoo.cfg``. Raises :class:`LaunchError`."""
-    options = {key: environment.get(name) or usual for name, (key, usual) in _VARIABLES.items()}
+    options = {key: environment.get(name) or default for name, (key, default) in _VARIABLES.items()}
     if digest := environment.get(_SUPER_DIGEST):
         options["DigestAuthenticationProvider.superDigest"] = digest
     for number, entry in enumerate((*environment.get("ZOO_CFG_EXTRA", "").split(), *arguments), 1):
         key, equals, value = entry.partition("=")
-        if not equals:  # it is not quoted: it may be a part of a password
+        if not equals:  # don't print the entry, which may be part of a password
             raise LaunchError(
                 f"option {number} (counting ZOO_CFG_EXTRA, then the command arguments) is not in "
                 "key=value format"
@@ -126,10 +128,12 @@ class Member:
         """Start as one of the first voters. All of them make the same ids from the same record."""
         log.info("this task is a bootstrap node for cluster %s", record.cluster)
         task = self._task
-        rest = f"{task.peer_port}:{ELECTION_PORT}:participant"
+        peer_ports_and_role = f"{task.peer_port}:{ELECTION_PORT}:participant"
         port = PLAIN_PORT if self._tls else task.raft_port
-        lines = (f"{at}:{rest};{at}:{port}" for at in sorted(record.nodes))
-        self._configure(Listing(0, {str(number): line for number, line in enumerate(lines, 1)}))
+        lines = (
+            f"{address}:{peer_ports_and_role};{address}:{port}" for address in sorted(record.nodes)
+        )
+        self._write_config(Listing(0, {str(number): line for number, line in enumerate(lines, 1)}))
         (self._directory / "initialize").touch()  # it may vote on an empty disk, this once
 
     async def restart_alone(self, raft_id: str) -> None:
@@ -141,8 +145,12 @@ class Member:
         raise Conflict("the ZooKeeper launcher cannot restore a snapshot")
 
     async def live(self) -> None:
-        """Run until cancelled. Raises :class:`LaunchError` if the server cannot be kept running and
-        its data are not needed."""
+        """Wait to become a member, run the server until it's removed, delete its data, and repeat
+        until cancelled.
+
+        Raises :class:`LaunchError` if the disk has old data, or if the server can't be kept running
+        and its data isn't needed.
+        """
         if self.has_data:  # the container was started again, on its disk
             raise LaunchError(
                 f"{self._directory} contains data from a previous run, which the launcher cannot "
@@ -151,9 +159,9 @@ class Member:
         while True:
             log.info("waiting to be added to the cluster or selected as a bootstrap node")
             while not self.has_data:
-                found = await self._ask_peers()
-                if found and found.admits(self._task.address) and not self.has_data:
-                    self._configure(found)
+                members = await self._fetch_list_from_peers()
+                if members and members.admits(self._task.address) and not self.has_data:
+                    self._write_config(members)
                 else:
                     await asyncio.sleep(_POLL_SECONDS)
             await self._run_until_removed()
@@ -163,40 +171,45 @@ class Member:
             )
 
     async def _run_until_removed(self) -> None:
+        """Run the server, restarting it when it exits, until its own member list no longer has it.
+
+        While other servers are serving, raise ``LaunchError`` if this one keeps failing or never
+        served. Otherwise, raise only if it has stored no data.
+        """
         clock, failures = asyncio.get_running_loop().time, 0
         address, myid = self._task.address, (self._directory / "myid").read_text()
         log.info("starting ZooKeeper as server.%s", myid)
-        served = False
+        has_served = False
         while True:
-            began = clock()
+            started_at = clock()
             server = await spawn([_PROGRAM, "start-foreground", str(self._directory / "zoo.cfg")])
             try:
                 while server.returncode is None:
-                    if own := await self._ask([address]):
-                        served = True
-                        if own.at(address) != myid:
+                    if members := await self._ask([address]):
+                        has_served = True
+                        if members.at(address) != myid:
                             return
-                    await asyncio.sleep(_POLL_SECONDS * (4 if served else 1))
+                    await asyncio.sleep(_POLL_SECONDS * (4 if has_served else 1))
             finally:
                 await stop(server, _STOP_SECONDS)
-            what = f"ZooKeeper {ending(server.returncode)}"
-            failures = 1 if clock() - began > _STEADY_SECONDS else failures + 1
-            others_serve = await self._ask_peers() is not None
-            if others_serve and (failures >= _STARTS or not served):
-                raise LaunchError(f"{what}. See its log above")
+            exit_message = f"ZooKeeper {ending(server.returncode)}"
+            failures = 1 if clock() - started_at > _STEADY_SECONDS else failures + 1
+            others_serve = await self._fetch_list_from_peers() is not None
+            if others_serve and (failures >= _MAX_CONSECUTIVE_FAILURES or not has_served):
+                raise LaunchError(f"{exit_message}. See its log above")
             # Without a quorum the task never exits: its disk may hold the last copy.
             if not (others_serve or any(self._directory.glob("version-2/log.*"))):
-                raise LaunchError(f"{what} before storing any data. See its log above")
-            log.warning("%s. Restarting it with its existing data", what)
+                raise LaunchError(f"{exit_message} before storing any data. See its log above")
+            log.warning("%s. Restarting it with its existing data", exit_message)
 
-    def _configure(self, listing: Listing) -> None:
+    def _write_config(self, members: Listing) -> None:
         """Write ``myid`` and ``zoo.cfg``. From then on the server keeps that file up to date."""
         task = self._task
         self._directory.mkdir(mode=0o700)
-        (self._directory / "myid").write_text(listing.at(task.address))
+        (self._directory / "myid").write_text(members.at(task.address))
         options = {
             "admin.serverAddress": task.address,
-            **self._secured(),
+            **self._prepare_tls(),
             **self._options,
             "dataDir": self._directory,
             "reconfigEnabled": "true",
@@ -206,16 +219,17 @@ class Member:
             # (minCommittedLog is -1; seen on 3.8.0). If it leads, it sends a new server only that
             # log, and the new server then serves and votes without the data.
             "forceSnapshotSync": "true",
-            **{f"server.{one}": line for one, line in listing.servers.items()},
+            **{f"server.{server_id}": line for server_id, line in members.servers.items()},
         }
         lines = (f"{key}={value}\n" for key, value in options.items())
         (self._directory / "zoo.cfg").write_text("".join(lines))
 
-    def _secured(self) -> dict[str, object]:
+    def _prepare_tls(self) -> dict[str, object]:
+        """Write the key store and return the TLS options for ``zoo.cfg``, if TLS is enabled."""
         if self._tls is None:
             return {}
-        pair = self._directory / "keystore.pem"
-        pair.write_text(self._tls.key.read_text() + self._tls.certificate.read_text())
+        keystore = self._directory / "keystore.pem"
+        keystore.write_text(self._tls.key.read_text() + self._tls.certificate.read_text())
         options: dict[str, object] = {
             "secureClientPort": self._task.raft_port,
             "secureClientPortAddress": self._task.address,
@@ -223,35 +237,39 @@ class Member:
             "sslQuorum": "true",
             "admin.forceHttps": "true",
         }
-        for side in ("ssl", "ssl.quorum"):
-            options[f"{side}.keyStore.location"] = pair
-            options[f"{side}.trustStore.location"] = self._tls.authority
+        for prefix in ("ssl", "ssl.quorum"):
+            options[f"{prefix}.keyStore.location"] = keystore
+            options[f"{prefix}.trustStore.location"] = self._tls.authority
         return options
 
-    async def _ask_peers(self) -> Listing | None:
-        known = self._newest.servers.values() if self._newest else ()
-        peers = await self._task.peers() | {line.partition(":")[0] for line in known}
+    async def _fetch_list_from_peers(self) -> Listing | None:
+        """Fetch the newest member list from the other tasks and the last known members."""
+        member_lines = self._newest.servers.values() if self._newest else ()
+        peers = await self._task.peers() | {line.partition(":")[0] for line in member_lines}
         return await self._ask(peers - {self._task.address})
 
     async def _ask(self, addresses: Iterable[str]) -> Listing | None:
-        """Return the newest list of these servers; ``None``: none of them serves."""
-        answers = await asyncio.gather(*map(self._listing, addresses))
-        found = max(filter(None, answers), key=lambda one: one.version, default=None)
-        self._newest = found or self._newest
-        return found
+        """Fetch and remember these servers' newest member list. Return ``None`` if none is
+        serving."""
+        answers = await asyncio.gather(*map(self._fetch_member_list, addresses))
+        newest = max(filter(None, answers), key=lambda members: members.version, default=None)
+        self._newest = newest or self._newest
+        return newest
 
-    async def _listing(self, address: str) -> Listing | None:
+    async def _fetch_member_list(self, address: str) -> Listing | None:
+        """Read a server's member list with ``conf``. Return ``None`` if the server isn't
+        serving."""
         try:
-            async with asyncio.timeout(_ASK_SECONDS):
+            async with asyncio.timeout(_QUERY_SECONDS):
                 port = self._task.raft_port
                 reader, writer = await asyncio.open_connection(address, port, ssl=self._context)
                 with contextlib.closing(writer):
                     writer.write(b"conf")
-                    said = (await reader.read()).decode(errors="replace")
+                    response = (await reader.read()).decode(errors="replace")
         except OSError:
             return None
-        version = re.search(r"^version=([0-9a-f]+)$", said, re.M)
-        servers = dict(re.findall(r"^server\.(\d+)=(\S+)$", said, re.M))
+        version = re.search(r"^version=([0-9a-f]+)$", response, re.M)
+        servers = dict(re.findall(r"^server\.(\d+)=(\S+)$", response, re.M))
         return Listing(int(version[1], 16), servers) if version else None
 
 
@@ -267,6 +285,8 @@ def launch(options: Sequence[str], health_socket: str) -> int:
 
 
 async def _run(task: Task, options: Mapping[str, str], health_socket: str) -> None:
+    """Check the container, then run the member, its control port and its health socket until
+    SIGTERM or SIGINT."""
     if not shutil.which(_PROGRAM):
         raise LaunchError(f"{_PROGRAM} is not on the image's PATH")
     if not os.access(task.directory, os.W_OK):
@@ -279,10 +299,10 @@ async def _run(task: Task, options: Mapping[str, str], health_socket: str) -> No
     }
     check_ports(task.address, ports)
     member = Member(task, options, await issue(task))
-    living = asyncio.create_task(member.live())
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, living.cancel)
+    member_task = asyncio.create_task(member.live())
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(signal_number, member_task.cancel)
     await ControlPort(task, member).listen()
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
     with contextlib.suppress(asyncio.CancelledError):
-        await living
+        await member_task
