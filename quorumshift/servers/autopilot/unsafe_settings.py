@@ -103,7 +103,8 @@ def _check_version_change(kind: AutopilotKind, new: Version, old: Version) -> Fi
     if skips(new, old):
         fix = f"deploy {old[0]}.{old[1] + _MAX_MINOR_VERSION_STEP} first"
         return Finding("version", f"{summary} is a jump of more than two releases", fix)
-    if new[0] != old[0] or new < old[: len(new)]:
+    is_patch_downgrade = new < old[: len(new)]
+    if new[0] != old[0] or is_patch_downgrade:
         return Finding(
             "version", f"{summary} may not be a supported version change", notes, unsure=True
         )
@@ -116,7 +117,10 @@ def warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[str, str]:
     fixes = {}
     min_expect = max(_MIN_BOOTSTRAP_EXPECT, len(agents) / 2)
     if low_expect := [agent.address for agent in agents if 0 < agent.expects < min_expect]:
-        problem = f"bootstrap or a low bootstrap_expect is set on {comma_list(low_expect)}, {_OWN_CLUSTER}"
+        problem = (
+            f"bootstrap or a low bootstrap_expect is set on {comma_list(low_expect)}, "
+            f"{_OWN_CLUSTER}"
+        )
         fixes[problem] = _EXPECT_ALL
     if not_leaving := [agent.address for agent in agents if not agent.leaves]:
         fixes[f"leave_on_terminate is disabled on {comma_list(not_leaving)}"] = (
@@ -124,14 +128,16 @@ def warnings(kind: AutopilotKind, agents: Sequence[Agent]) -> dict[str, str]:
             "replacement cannot join the gossip pool under the same name for up to two minutes"
         )
     if keyless := [agent.address for agent in agents if agent.version < kind.whole_snapshots_from]:
-        fixes[
+        problem = (
             f"snapshots from {comma_list(keyless)} do not include the keyring that encrypts "
             "variables"
-        ] = (
+        )
+        fixes[problem] = (
             f"upgrade to {dotted(kind.whole_snapshots_from)} or later. Until then, back up the "
             "server/keystore directory, which is needed to read restored variables"
         )
-    if len(versions := sorted({agent.version for agent in agents})) > 1:
+    versions = sorted({agent.version for agent in agents})
+    if len(versions) > 1:
         problem = f"the servers run different versions: {comma_list(map(dotted, versions))}"
         fixes[problem] = "finish this upgrade before starting another"
     return fixes

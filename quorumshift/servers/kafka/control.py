@@ -61,7 +61,10 @@ class KafkaNodes:
         advertised = cluster.metadata.advertised if cluster.metadata else {}
         servers = (cluster.servers.get(task.address) for task in tasks if task.unproven)
         replacement_ids = {server.node_id for server in servers if server} & advertised.keys()
-        if not (replacement_ids and (reachable := self._client.find_reachable(advertised))):
+        if not replacement_ids:
+            return {}
+        reachable = self._client.find_reachable(advertised)
+        if not reachable:
             return {}
         return {
             node_id: "{}:{}".format(*advertised[node_id]) for node_id in replacement_ids - reachable

@@ -57,7 +57,7 @@ def _explain_unreadable(cluster: Cluster) -> tuple[str, ...]:
 
 
 def _find_misplaced(cluster: Cluster, tasks: Sequence[Task]) -> dict[str, str]:
-    """Find the nodes whose data directories are in the wrong place, with a reason for each address.
+    """Find the replacements whose data is no longer on a volume, with a reason for each address.
     Brokers and controllers are compared separately, because their storage may differ."""
     by_role: dict[bool, dict[str, tuple[str, ...]]] = {True: {}, False: {}}
     for address, server in cluster.servers.items():
@@ -113,8 +113,8 @@ class Rules:
             leader=task.address if is_leader else None,
             last_index=0,
             applied_index=0,
-            unhealthy_reason=unready and f"is not ready: {unready}",
-            needed=stop_risk and f"is not safe to stop: {stop_risk}",
+            unhealthy_reason=f"is not ready: {unready}" if unready else "",
+            needed=f"is not safe to stop: {stop_risk}" if stop_risk else "",
             loses_data=bool(data_loss),
             cannot_leave=is_leader,  # otherwise the guard would sort by availability zone first
         )
@@ -202,8 +202,8 @@ class Rules:
                 partition.name for partition in hosted if {*partition.in_sync} <= {node_id}
             ]:
                 return (
-                    f"broker {node_id} has the only current copy of partition {_format_names(sole_copies)}, "
-                    f"and {risk}"
+                    f"broker {node_id} has the only current copy of partition "
+                    f"{_format_names(sole_copies)}, and {risk}"
                 )
         return ""
 
@@ -213,7 +213,8 @@ class Rules:
         if not (quorum and node_id in quorum.voters and quorum.is_following(node_id)):
             return ""
         others = sum(map(quorum.is_caught_up, quorum.voters - {node_id}))
-        if others >= (required := majority(len(quorum.voters))):
+        required = majority(len(quorum.voters))
+        if others >= required:
             return ""
         return (
             f"without controller {node_id}, only {others} of {len(quorum.voters)} voters would be "

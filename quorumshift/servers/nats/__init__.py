@@ -89,7 +89,8 @@ class Nats(ServerKind):
             ) from None
         from quorumshift.servers.nats.control import NatsRaft
 
-        client, trailing = NatsClient(nodes.port, access), Policy().trailing_entries
+        client = NatsClient(nodes.port, access)
+        trailing = Policy().trailing_entries
         raft = NatsRaft(client, trailing, managed=True, known=nodes.addresses)
         return raft, NodeApi(self.manual, self.manual, blue_green=False)
 

@@ -66,7 +66,8 @@ class Samples:
         self._addresses = {server.name: server.address for server in servers}
         self._compares_consumers = all(server.version >= COMPARES_CONSUMERS for server in servers)
         self._readings: dict[str, Reading] = {}
-        self._includes_moving, self.rounds = moving, 0
+        self._includes_moving = moving
+        self.rounds = 0
         self.open: dict[str, dict[str, list[_ReplicaSample]]] = {
             replica.title: {}
             for server in servers
@@ -137,13 +138,13 @@ class Samples:
     def _sample_open_groups(self, servers: Sequence[Server]) -> dict[str, Reading | None]:
         """Sample each group that hasn't agreed yet, and return the results by title."""
         servers_by_name = {
-            replica.name: replica for replica in servers if replica.name in self._addresses
+            server.name: server for server in servers if server.name in self._addresses
         }
         groups: dict[str, dict[str, Replica]] = {title: {} for title in self.open}
         for name, server in servers_by_name.items():
-            for one in server.replicas:
-                if (title := one.title) in groups:
-                    groups[title][name] = one
+            for replica in server.replicas:
+                if (title := replica.title) in groups:
+                    groups[title][name] = replica
         return {
             title: self._sample_group(title, copies, servers_by_name)
             for title, copies in groups.items()
@@ -173,7 +174,8 @@ class Samples:
             if leader_replica
             else {*copies, *silent}
         )
-        samples, unread = self.open[title], {}
+        samples = self.open[title]
+        unread = {}
         all_messages = [replica.messages for replica in copies.values()]
         for name in sorted(holders & self._addresses.keys()):
             address = self._addresses[name]
@@ -199,7 +201,8 @@ def _build_sample(
 ) -> _ReplicaSample:
     """Extract the counters by which a consumer's or stream's replica is compared. ``all_messages``
     describes the stream's messages at each replica."""
-    leads, messages = replica.leader == server_name, replica.messages
+    leads = replica.leader == server_name
+    messages = replica.messages
     if progress := replica.progress:
         # Only the leader skips over messages that the stream has dropped.
         dropped = max(other.first for other in all_messages) - 1
@@ -213,7 +216,7 @@ def _build_sample(
     overdue = messages.overdue or (
         messages.count and messages.first <= max(other.consumed for other in all_messages)
     )
-    # A gap shows in the count if each write replaces a message, and else among the removed ones.
+    # Missed writes show in the count if each write replaces a message, and otherwise in `removed`.
     count = None if messages.expiring else messages.count
     removed = None if overdue else messages.last - messages.count
     text = f"{messages.count:,} messages up to sequence {messages.last:,}"

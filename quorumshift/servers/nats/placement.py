@@ -103,10 +103,8 @@ def cannot_leave(server: Server, members: Sequence[Server]) -> bool:
     that has just been emptied would be mistaken for a target."""
     if not any(member.tags for member in members):
         return False
-    plan, streams = (
-        _MovePlan(server, members),
-        (stream for stream in _list_streams(server) if not _is_moving(stream)),
-    )
+    plan = _MovePlan(server, members)
+    streams = (stream for stream in _list_streams(server) if not _is_moving(stream))
     return any(isinstance(plan.targets(stream), Obstacle) for stream in streams)
 
 
@@ -116,8 +114,8 @@ def over_limit(server: Server) -> str:
     for in_memory, usage in server.room.items():
         if usage.used > usage.limit:
             return (
-                f"stores {usage.used:,} bytes, which exceeds its {_STORAGE_LIMIT_OPTION[in_memory]} limit of "
-                f"{usage.limit:,}"
+                f"stores {usage.used:,} bytes, which exceeds its "
+                f"{_STORAGE_LIMIT_OPTION[in_memory]} limit of {usage.limit:,}"
             )
     return ""
 
@@ -126,18 +124,16 @@ class _MovePlan:
     """The moves off one server, as NATS would place them one after the other."""
 
     def __init__(self, source: Server, members: Sequence[Server]) -> None:
-        self._source, self._oldest_version = (
-            source,
-            min(replica.version for replica in (source, *members)),
-        )
+        self._source = source
+        self._oldest_version = min(server.version for server in (source, *members))
         self._others = [server for server in members if server.name != source.name]
         self._unique_tag = next(
             (server.unique_tag for server in members if server.leader == server.name), ""
         )
         self._unreplicated_consumers: dict[tuple[str, str], list[Replica]] = defaultdict(list)
-        for server in source.replicas:
-            if server.progress and server.wanted == 1:
-                self._unreplicated_consumers[_get_stream_key(server)].append(server)
+        for replica in source.replicas:
+            if replica.progress and replica.wanted == 1:
+                self._unreplicated_consumers[_get_stream_key(replica)].append(replica)
         self._replicated_counts = {
             server.name: sum(stream.wanted > 1 for stream in _list_streams(server))
             for server in self._others
@@ -161,19 +157,18 @@ class _MovePlan:
         def free_bytes(server: Server) -> int:
             return self._free_bytes.get((server.name, stream.in_memory), 0)
 
-        targets = [
-            server for server in targets if free_bytes(server) >= stream.max_bytes
-        ] or targets
-        target = min(
-            targets,
-            key=lambda server: (
-                self._replicated_counts[server.name] * (stream.wanted > 1),
-                -free_bytes(server),
-            ),
-        )
+        def rank(server: Server) -> tuple[int, int]:
+            replicated = self._replicated_counts[server.name] if stream.wanted > 1 else 0
+            return replicated, -free_bytes(server)
+
+        with_space = [server for server in targets if free_bytes(server) >= stream.max_bytes]
+        target = min(with_space or targets, key=rank)
         needed_bytes = max(stream.messages.size, stream.max_bytes)
         if needed_bytes > free_bytes(target):
-            why = f"it needs {needed_bytes:,} bytes, but {target.address} has only {free_bytes(target):,} free"
+            why = (
+                f"it needs {needed_bytes:,} bytes, but {target.address} has only "
+                f"{free_bytes(target):,} free"
+            )
             return _build_obstacle(
                 stream, why, f"raise that server's {_STORAGE_LIMIT_OPTION[stream.in_memory]}"
             )
@@ -184,7 +179,8 @@ class _MovePlan:
             limit = "max_mem" if stream.in_memory else "max_file"
             return _build_obstacle(stream, why, f"raise the account's {limit}")
         self._free_bytes[target.name, stream.in_memory] = free_bytes(target) - needed_bytes
-        self._replicated_counts[target.name] += stream.wanted > 1
+        if stream.wanted > 1:
+            self._replicated_counts[target.name] += 1
         return self.danger(stream, target)
 
     def targets(self, stream: Replica) -> list[Server] | Obstacle:
@@ -197,14 +193,12 @@ class _MovePlan:
                 why += f", and only {self._source.address} has its consumer {consumers[0].consumer}"
                 fix = f"give that consumer {stream.wanted} replicas"
             return _build_obstacle(stream, why, fix)
-        if not (
-            candidates := [server for server in candidates if _TAKES_NO_STREAM not in server.tags]
-        ):
+        candidates = [server for server in candidates if _TAKES_NO_STREAM not in server.tags]
+        if not candidates:
             why = f"the other servers have {_TAKES_NO_STREAM} in their server_tags"
             return _build_obstacle(stream, why, "start a server without that tag")
-        if not (
-            candidates := [server for server in candidates if _matches_tags(stream.tags, server)]
-        ):
+        candidates = [server for server in candidates if _matches_tags(stream.tags, server)]
+        if not candidates:
             why = f"no other server matches its placement tags {and_list(stream.tags)}"
             return _build_obstacle(
                 stream,
@@ -214,14 +208,13 @@ class _MovePlan:
         if not self._unique_tag or any(tag.startswith(self._unique_tag) for tag in stream.tags):
             return candidates
         used_zones = {self._find_zone(server) for server in self._others if server.name in holders}
-        if not (
-            candidates := [
-                server for server in candidates if self._find_zone(server) not in {"", *used_zones}
-            ]
-        ):
+        candidates = [
+            server for server in candidates if self._find_zone(server) not in {"", *used_zones}
+        ]
+        if not candidates:
             why = (
-                f"unique_tag {self._unique_tag!r} allows one replica per zone, and no server is in an "
-                "unused zone"
+                f"unique_tag {self._unique_tag!r} allows one replica per zone, and no server "
+                "is in an unused zone"
             )
             zone = self._find_zone(self._source) or "an unused zone"
             return _build_obstacle(stream, why, f"start the new task in {zone}")
@@ -244,18 +237,17 @@ class _MovePlan:
                 f"data on volumes (nats-server {dotted(COPIES_SEALED)} can move sealed streams)"
             )
             return _build_obstacle(stream, why, fix)
-        consumers = (
-            self._unreplicated_consumers.get(_get_stream_key(stream), ())
-            if self._oldest_version < MOVES_CONSUMERS
-            else ()
+        if self._oldest_version >= MOVES_CONSUMERS:
+            return None
+        consumers = self._unreplicated_consumers.get(_get_stream_key(stream), ())
+        in_use = (
+            replica for replica in consumers if replica.progress and replica.progress.delivered
         )
-        if at_risk := next(
-            (replica for replica in consumers if replica.progress and replica.progress.delivered),
-            None,
-        ):
+        if at_risk := next(in_use, None):
             why = (
                 f"its consumer {at_risk.consumer} has one replica, and nats-server "
-                f"{dotted(self._oldest_version)} may lose the consumer's acknowledgements during the move"
+                f"{dotted(self._oldest_version)} may lose the consumer's acknowledgements "
+                "during the move"
             )
             fix = (
                 "configure three replicas for both the stream and the consumer (nats-server "

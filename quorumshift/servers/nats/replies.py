@@ -231,7 +231,8 @@ def _parse_messages(stream: Json, consumers: Sequence[Json], now: str) -> Messag
     """Parse a stream's state, and work out which messages its retention policy may have removed."""
     config, state = stream["config"], stream["state"]
     count, first, last = (int(state[name]) for name in ("messages", "first_seq", "last_seq"))
-    retention, max_age = config["retention"], config["max_age"] / 1e9
+    retention = config["retention"]
+    max_age = config["max_age"] / 1e9  # from nanoseconds
     overdue, consumed = False, 0
     if count and max_age:
         age = datetime.fromisoformat(now) - datetime.fromisoformat(state["first_ts"])

@@ -54,7 +54,7 @@ def view_of(
         if isinstance(answer, UnreachableReason)
     }
     answering = [answer for answer in answers.values() if isinstance(answer, Server)]
-    servers = [server for server in answering if server.size]
+    servers = [server for server in answering if server.size]  # those in a meta group
     leader = meta_leader(servers)
     unsupported = tuple(_list_unsupported_reasons(answering, list(unreachable.values()), leader))
     reports = {
@@ -223,13 +223,15 @@ def _explain_group_problem(copies: Mapping[str, Replica], max_lag: int) -> str:
     leader_replica = copies[leaders[0]]
     size = len(leader_replica.peers) + 1
     # After a removal, NATS puts a durable consumer on all servers of its stream.
-    if size < leader_replica.wanted or (
-        size > leader_replica.wanted and not leader_replica.consumer
-    ):
+    has_surplus = size > leader_replica.wanted and not leader_replica.consumer
+    if size < leader_replica.wanted or has_surplus:
         return f"has {size} replicas instead of {leader_replica.wanted}"
     for peer in leader_replica.peers:
         follows = peer.name in copies and copies[peer.name].leader == leader_replica.leader
-        if why := _explain_lag(peer, max_lag) or ("" if follows else "is not following its leader"):
+        why = _explain_lag(peer, max_lag)
+        if not why and not follows:
+            why = "is not following its leader"
+        if why:
             return f"has a replica on {peer.name} that {why}"
     return ""
 
@@ -237,16 +239,18 @@ def _explain_group_problem(copies: Mapping[str, Replica], max_lag: int) -> str:
 def _find_warnings(members: Sequence[Server], managed: bool) -> dict[str, str]:
     """Warn about unreplicated groups and streams that can't move. Map each problem to its fix."""
     warnings = {}
-    if unreplicated := {
-        obstacle.title for server in members for obstacle in sole_copies(server, managed=True)
-    }:
-        problem = f"there is only one replica of {and_list(_truncate_list(sorted(unreplicated), '{} more'))}"
+    unreplicated = {
+        replica.title for server in members for replica in sole_copies(server, managed=True)
+    }
+    if unreplicated:
+        titles = and_list(_truncate_list(sorted(unreplicated), "{} more"))
+        problem = f"there is only one replica of {titles}"
         warnings[problem] = (
             "configure three replicas. Without a volume, the data is lost if the task that hosts "
             "it crashes"
         )
     obstacles = (
-        replica for server in members for replica in foreseen(server, members, managed=managed)
+        obstacle for server in members for obstacle in foreseen(server, members, managed=managed)
     )
     for obstacle in list(dict.fromkeys(obstacles))[:_MAX_LISTED_GROUPS]:
         note = " (without volumes, a deployment has to move the stream)" if managed else ""
@@ -265,10 +269,9 @@ def _explain_no_space(server: Server, servers: Sequence[Server]) -> str:
 def _truncate_list(texts: Sequence[str], overflow_template: str) -> tuple[str, ...]:
     """Keep the first few texts, and replace the rest with their count in ``overflow_template``."""
     omitted = len(texts) - _MAX_LISTED_GROUPS
-    return (
-        *texts[:_MAX_LISTED_GROUPS],
-        *([overflow_template.format(omitted)] if omitted > 0 else ()),
-    )
+    if omitted > 0:
+        return (*texts[:_MAX_LISTED_GROUPS], overflow_template.format(omitted))
+    return tuple(texts)
 
 
 def _explain_too_old(server: Server) -> str:
@@ -297,7 +300,10 @@ def _list_unsupported_reasons(
     settings just fails to join.
     """
     if leader and _explain_too_old(leader):
-        yield f"{leader.address} {_explain_too_old(leader)}. Upgrade the cluster without quorumshift first."
+        yield (
+            f"{leader.address} {_explain_too_old(leader)}. Upgrade the cluster without "
+            "quorumshift first."
+        )
     if len({server.cluster for server in servers if server.size}) > 1:
         sides = comma_list(
             f"{server.address} ({server.cluster})" for server in servers if server.size
@@ -310,8 +316,10 @@ def _list_unsupported_reasons(
         return
     yield from tls_troubles(unreachable)
     if denied := [failure.denied for failure in unreachable if any(failure.denied)]:
+        addresses = comma_list(address for address, _ in denied)
+        _, first_error = denied[0]
         yield (
-            f"{comma_list((address for address, _ in denied))} rejected the credentials: {denied[0][1]}. "
+            f"{addresses} rejected the credentials: {first_error}. "
             "raft.secret must contain a system account user with the permissions listed in "
             f"{MANUAL}. If you use auth_callout, add the user to auth_users. If you use "
             "verify_and_map, the certificate must identify the user. The user's "

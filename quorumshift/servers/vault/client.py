@@ -107,7 +107,8 @@ class VaultClient:
         Vault sends the HTTP status before it seals the hashes. If KMS then fails, the only symptom
         is that the archive lacks its last file, and it can't be restored.
         """
-        unpacker, tail = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16), b""
+        unpacker = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16)  # 16 selects gzip
+        tail = b""
         with failures(address, seconds):
             self.access.refresh(seconds)
             try:
@@ -172,7 +173,7 @@ class VaultClient:
         """
         security = self.access.security
         if token != self.access.known.token:
-            security = replace(security, token=token and f"Bearer {token}", old_token="")
+            security = replace(security, token=f"Bearer {token}" if token else "", old_token="")
         with request(
             address,
             self.port,

@@ -52,9 +52,9 @@ from quorumshift.servers.vault.view import (
     why_unusable,
 )
 
-_LIST, _STATE, _REMOVE = (
-    f"{RAFT}/{one}" for one in ("configuration", "autopilot/state", "remove-peer")
-)
+_LIST = f"{RAFT}/configuration"
+_STATE = f"{RAFT}/autopilot/state"
+_REMOVE = f"{RAFT}/remove-peer"
 _STEP_DOWN, _CUBBYHOLE = "sys/step-down", "cubbyhole/quorumshift"
 _REQUIRED_CAPABILITIES = {_LIST: ("read",), _STATE: ("read",), _STEP_DOWN: ("update", "sudo")}
 _MANAGED_CAPABILITIES = {_REMOVE: ("update",)}
@@ -308,8 +308,8 @@ class VaultRaft:
         # or one whose version we do not know because it was not asked.
         if len(survey.working()) < len(survey.peers):
             raise Transient(
-                f"Cannot {action}: Vault could elect any voter, and only {len(survey.working())} of "
-                f"{len(survey.peers)} members are ready to take over. {LOOK_AGAIN}"
+                f"Cannot {action}: Vault could elect any voter, and only {len(survey.working())} "
+                f"of {len(survey.peers)} members are ready to take over. {LOOK_AGAIN}"
             )
         if self._read_seconds_active(action, active) <= _PAUSE_AFTER_STEP_DOWN:
             raise Transient(
@@ -352,9 +352,8 @@ class VaultRaft:
         self._client.access.refresh()
         via = [*via, *self._known]
         survey = self._survey_nodes(via)
-        if unqueried_hosts := {
-            peer.host for peer in survey.peers if not survey.status(peer.node_id)
-        } - set(via):
+        silent_hosts = {peer.host for peer in survey.peers if not survey.status(peer.node_id)}
+        if unqueried_hosts := silent_hosts - set(via):
             survey = self._survey_nodes([*via, *sorted(unqueried_hosts)])
         view = view_of(survey, managed=self._managed)
         if view.unsupported:
@@ -414,4 +413,4 @@ def _resolve_host(host: str) -> set[str]:
         records = () if ip_address(host) else socket.getaddrinfo(host, None)
     except (OSError, UnicodeError):
         records = ()
-    return {host, *(str(record[4][0]) for record in records)}
+    return {host, *(str(socket_address[0]) for *_, socket_address in records)}

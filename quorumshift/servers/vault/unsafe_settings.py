@@ -33,8 +33,8 @@ def judge(container: Json, serving: Json) -> Iterator[Finding]:
         yield Finding("version", f"Vault {version}", f"use a supported version ({SUPPORTED})")
     elif is_older(version, old_version):
         fix = (
-            f"Vault must not fail over to an older version. Deploy {old_version} or later, or restore "
-            "a snapshot into a new cluster (docs/servers/vault.md)"
+            f"Vault must not fail over to an older version. Deploy {old_version} or later, or "
+            "restore a snapshot into a new cluster (docs/servers/vault.md)"
         )
         yield Finding("version", f"Vault {version} would replace {old_version}", fix)
     command = container.get("command") or ()

@@ -101,11 +101,11 @@ class Survey:
 
 def own_cluster(statuses: Sequence[Status]) -> str:
     """Return the most common cluster ID, or an empty string if there's a tie or no node has one."""
-    (first, most), (_, second), *_ = (
-        *Counter(node.cluster for node in statuses if node.cluster).most_common(),
-        *[("", 0)] * 2,
-    )
-    return first if most > second else ""
+    ranked = Counter(node.cluster for node in statuses if node.cluster).most_common()
+    if not ranked:
+        return ""
+    (cluster_id, size), *others = ranked
+    return cluster_id if all(size > other_size for _, other_size in others) else ""
 
 
 def view_of(survey: Survey, *, managed: bool) -> RaftView:
@@ -134,7 +134,8 @@ def view_of(survey: Survey, *, managed: bool) -> RaftView:
     else:
         membership = MemberListSource.LOCAL if members else MemberListSource.UNKNOWN
         unknown = (survey.unconfirmed or _explain_missing_member_list(survey), *warnings)
-    unsupported, risks = _list_unsupported_reasons(survey, managed), _find_warnings(survey, cluster)
+    unsupported = _list_unsupported_reasons(survey, managed)
+    risks = _find_warnings(survey, cluster)
     return RaftView(members, membership, reports, unknown, unsupported, foreign, warnings=risks)
 
 
@@ -149,11 +150,9 @@ def _find_warnings(survey: Survey, cluster: str) -> dict[str, str]:
     # A node may not learn of its removal. One that hides its id could be any silent member.
     all_answer = survey.confirmed and all(survey.status(peer.node_id) for peer in survey.peers)
     listed = {peer.node_id for peer in survey.peers}
-    for failure in survey.statuses:
-        if failure.removed or (
-            all_answer and failure.cluster == cluster and failure.node_id not in listed
-        ):
-            warnings[f"{failure.address} was removed from the cluster but is still running"] = (
+    for node in survey.statuses:
+        if node.removed or (all_answer and node.cluster == cluster and node.node_id not in listed):
+            warnings[f"{node.address} was removed from the cluster but is still running"] = (
                 "stop its task. The node can only rejoin with an empty disk"
             )
     return warnings

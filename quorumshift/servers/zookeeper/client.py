@@ -111,7 +111,8 @@ class ZooKeeperClient:
     def session(self, address: str, deadline: Deadline) -> Iterator[Session]:
         """Open a session, as the secret's user if there is one. Also raises ``ZookeeperError``."""
         with self._connect(address, deadline) as connection:
-            session, credentials = Session(connection, deadline), self.access.known
+            session = Session(connection, deadline)
+            credentials = self.access.known
             try:
                 # The session gets the combined permissions of all logins.
                 for login in (login for login in credentials.logins if login.username):

@@ -133,7 +133,8 @@ class ZooKeeperCopies:
 def _read_znode_counts(sessions: Mapping[str, Session], seconds: float) -> Reading | None:
     """Count every server's znodes at the same zxid. Return ``None`` if the servers don't respond at
     a common zxid within ``seconds``."""
-    request, deadline = _CountZnodes(), time.monotonic() + seconds
+    request = _CountZnodes()
+    deadline = time.monotonic() + seconds
     counts: dict[str, dict[int, int]] = {address: {} for address in sessions}
     while time.monotonic() < deadline:
         for session in sessions.values():

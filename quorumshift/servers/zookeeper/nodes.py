@@ -124,9 +124,10 @@ def read_ensemble(text: str) -> Ensemble:
     servers, version = {}, None
     for line in text.split():
         if match := _SERVER.fullmatch(line):
-            host = match[2].strip("[]")
+            server_id, host, ports, observer, client = match.groups()
+            host = host.strip("[]")
             host = ip_address(host) or host
-            servers[match[1]] = Server(host, match[3], match[5] or "", not match[4])
+            servers[server_id] = Server(host, ports, client or "", votes=not observer)
         elif re.fullmatch(r"version=[0-9a-f]+", line):
             version = int(line.removeprefix("version="), 16)
         elif line.startswith(("group.", "weight.")):
@@ -250,14 +251,13 @@ def _find_srvr_problem(address: str, srvr_output: str) -> UnreachableReason | No
     )
     if not match:
         return Unsupported(
-            f"{address} returned an unexpected response to srvr: {srvr_output[:LONGEST_TEXT]!r}. Check "
-            "that raft.port is ZooKeeper's client port"
+            f"{address} returned an unexpected response to srvr: "
+            f"{srvr_output[:LONGEST_TEXT]!r}. Check that raft.port is ZooKeeper's client port"
         )
-    if not OLDEST <= (int(match[1]), int(match[2])) < TOO_NEW:
-        return Unsupported(f"{address} runs ZooKeeper {match[1]}.{match[2]}, but {SUPPORTED}")
-    return (
-        Standalone(f"{address} is running in standalone mode") if match[3] == "standalone" else None
-    )
+    major, minor, mode = match.groups()
+    if not OLDEST <= (int(major), int(minor)) < TOO_NEW:
+        return Unsupported(f"{address} runs ZooKeeper {major}.{minor}, but {SUPPORTED}")
+    return Standalone(f"{address} is running in standalone mode") if mode == "standalone" else None
 
 
 def _commit(session: Session, operation: object) -> None:
@@ -366,7 +366,7 @@ def _locate_members(
 
 
 def _build_member_status(status: Status, leaders: Sequence[Status]) -> MemberStatus:
-    index = status.zxid & 0xFFFFFFFF
+    index = status.zxid & 0xFFFFFFFF  # the counter within the epoch
     return MemberStatus(
         raft_id=status.raft_id,
         term=status.epoch,

@@ -176,8 +176,10 @@ class Member:
         While other servers are serving, raise ``LaunchError`` if this one keeps failing or never
         served. Otherwise, raise only if it has stored no data.
         """
-        clock, failures = asyncio.get_running_loop().time, 0
-        address, myid = self._task.address, (self._directory / "myid").read_text()
+        clock = asyncio.get_running_loop().time
+        failures = 0
+        address = self._task.address
+        myid = (self._directory / "myid").read_text()
         log.info("starting ZooKeeper as server.%s", myid)
         has_served = False
         while True:
