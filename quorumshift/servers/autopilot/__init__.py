@@ -51,7 +51,7 @@ class AutopilotKind(ServerKind):
     transfers_from: tuple[int, int]
     """The first release that can transfer leadership."""
     transfer: tuple[str, str]
-    """The method and path of that call."""
+    """The HTTP method and path that transfer leadership."""
     join: str
     """The path that makes a member join another server."""
     leave = ""
@@ -61,8 +61,8 @@ class AutopilotKind(ServerKind):
     rights: str
     """Describes the ACL token that the Lambda functions need, for use in messages."""
     rights_test: tuple[str, str]
-    """The method and path of a call that changes nothing, and needs the rights that reads and the
-    confirming write do not."""
+    """The HTTP method and path of a harmless call that tests the token's permissions, beyond those
+    needed for reads and for the write that confirms the member list."""
     tables: tuple[Table, ...]
     """The listings that are compared to check that all servers have the same data."""
     filters_listings = False

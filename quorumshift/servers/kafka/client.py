@@ -68,7 +68,8 @@ _NODE_KEYS = ("process.roles", "log.dirs", "log.dir", _METADATA_DIR, _FETCH_TIME
 
 @dataclass(frozen=True)
 class KafkaClient:
-    """Each method opens its own connection, and raises ``CallFailed``."""
+    """Queries individual nodes. Each query opens its own connection, and may raise
+    ``CallFailed``."""
 
     broker_port: int
     controller_port: int
@@ -105,8 +106,8 @@ class KafkaClient:
     def read_server(self, contact: Contact, guesses: Iterable[Collection[int]]) -> Server:
         """Read a node's ID and settings.
 
-        No request returns a node's own ID, but a node describes only its own configuration. So
-        this asks for that of each group of IDs in ``guesses``, until one succeeds.
+        No request returns a node's own ID, but a node describes only its own configuration. So this
+        requests the configuration of each group of IDs in ``guesses``, until an ID succeeds.
         """
         with self.open(contact.address, contact.port, _LISTING_SECONDS) as connection:
             for ids in filter(None, guesses):

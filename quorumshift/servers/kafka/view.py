@@ -43,7 +43,8 @@ def build_view(cluster: Cluster, tasks: Sequence[Task]) -> RaftView:
 
 
 def _explain_unreadable(cluster: Cluster) -> tuple[str, ...]:
-    """Return the reasons if no node responded, or if access errors hide the cluster's state."""
+    """Return why the whole cluster is unreadable: no node responded, or access errors hide its
+    state. Nodes with the same error share a sentence. Return an empty tuple if it's readable."""
     failures = cluster.failures
     denied = {address: failure for address, failure in failures.items() if failure.denied}
     if denied and cluster.metadata is None and (len(denied) > 1 or not cluster.servers):

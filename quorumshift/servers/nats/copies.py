@@ -109,22 +109,23 @@ class Samples:
         return replace(result, majority=False, odd=tuple(sorted({*result.odd, *holders})), spare=())
 
     def can_spare(self, address: str) -> bool:
-        """Whether this server's copies may be replaced: the others agree, and it leads no group in
-        which it is odd or behind. A new replica is copied from the leader."""
+        """Whether this server's copies can safely be replaced. In every group that disagrees, it
+        must be the only odd or lagging server, have no more data than the majority, and not be the
+        leader, from which a new replica is copied."""
         for title, samples in self.open.items():
-            reading = self._readings[title]
-            if {*reading.odd, *reading.unread} != {address} or self._odd_copy_has_more_data(title):
+            result = self._readings[title]
+            if {*result.odd, *result.unread} != {address} or self._odd_copy_has_more_data(title):
                 return False
             if address in samples and samples[address][-1].leads:
                 return False
         return True
 
     def _odd_copy_has_more_data(self, title: str) -> bool:
-        reading, samples = self._readings[title], self.open[title]
+        result, samples = self._readings[title], self.open[title]
         return any(
             odd_amount > majority_amount
-            for odd in reading.odd
-            for other in reading.values.keys() - reading.odd
+            for odd in result.odd
+            for other in result.values.keys() - result.odd
             for odd_amount, majority_amount in zip(
                 samples[odd][-1].content, samples[other][-1].content, strict=True
             )

@@ -16,11 +16,13 @@ _BRIDGES = {(2, 10): (2, 9, 22), (2, 15): (2, 14, 7)}
 guides). A stream that was moved from 2.9.10 to 2.10.27, or from 2.10.27 to 2.15.1, never arrived.
 """
 COMPARES_CONSUMERS = (2, 10, 17)
-"""From here on, all copies of a consumer report what they have stored (``server/consumer.go``)."""
+"""The first version in which all of a consumer's copies report their stored state
+(``server/consumer.go``)."""
 AIMS_LEADERSHIP = (2, 11)
-"""From here on, a leader that steps down can be told its successor."""
+"""The first version in which a leader that steps down can be given a successor."""
 COPIES_SEALED = (2, 12)
-"""Before it, a new replica of a sealed stream refuses the messages in its log, and stays empty."""
+"""Before this version, a sealed stream's new replica rejects the messages in its log, and stays
+empty."""
 MOVES_CONSUMERS = (2, 15)
 """Before it, a consumer with one replica moves by an election that its new, empty copy can win
 (``jsClusteredStreamUpdateRequest``). 2.9.10 and 2.10.27 lost acknowledgements that way."""

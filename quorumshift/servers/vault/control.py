@@ -52,12 +52,16 @@ from quorumshift.servers.vault.view import (
     why_unusable,
 )
 
-_LIST = f"{RAFT}/configuration"
-_STATE = f"{RAFT}/autopilot/state"
-_REMOVE = f"{RAFT}/remove-peer"
+_MEMBERS_PATH = f"{RAFT}/configuration"
+_AUTOPILOT_PATH = f"{RAFT}/autopilot/state"
+_REMOVE_PATH = f"{RAFT}/remove-peer"
 _STEP_DOWN, _CUBBYHOLE = "sys/step-down", "cubbyhole/quorumshift"
-_REQUIRED_CAPABILITIES = {_LIST: ("read",), _STATE: ("read",), _STEP_DOWN: ("update", "sudo")}
-_MANAGED_CAPABILITIES = {_REMOVE: ("update",)}
+_REQUIRED_CAPABILITIES = {
+    _MEMBERS_PATH: ("read",),
+    _AUTOPILOT_PATH: ("read",),
+    _STEP_DOWN: ("update", "sudo"),
+}
+_MANAGED_CAPABILITIES = {_REMOVE_PATH: ("update",)}
 _PAUSE_AFTER_STEP_DOWN = 10.0
 """For so many seconds a node that has stepped down does not become active, even if Raft elects it
 (``manualStepDownSleepPeriod`` in ``vault/core.go``). No request is served meanwhile."""
@@ -241,14 +245,14 @@ class VaultRaft:
     def _read_peers(self, address: str) -> tuple[Peer, ...]:
         return tuple(
             Peer(str(server["node_id"]), endpoint(server["address"])[0], server["voter"] is True)
-            for server in self._client.data(address, _LIST)["config"]["servers"]
+            for server in self._client.data(address, _MEMBERS_PATH)["config"]["servers"]
         )
 
     def _read_term(self, address: str) -> int:
         """Return the Raft term, or 0. Only autopilot reports it, and may be off or still
         starting."""
         try:
-            state = self._client.data(address, _STATE)
+            state = self._client.data(address, _AUTOPILOT_PATH)
             return int(state["servers"][state["leader"]]["last_term"])
         except (Failed, KeyError):
             return 0
@@ -341,7 +345,7 @@ class VaultRaft:
                 f"Cannot {action}: only {working} of the other {voters} voters are healthy. "
                 f"{LOOK_AGAIN}"
             )
-        self._change(action, active, _REMOVE, {"server_id": raft_id})
+        self._change(action, active, _REMOVE_PATH, {"server_id": raft_id})
 
     def _require_confirmed_survey(self, what: str, via: Sequence[str]) -> tuple[Survey, Status]:
         """Survey all members before a change, and return the survey and the active node.

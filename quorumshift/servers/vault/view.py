@@ -31,7 +31,7 @@ from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What one node tells without a token, in ``sys/seal-status`` and ``sys/leader``."""
+    """What a node reports without a token, in ``sys/seal-status`` and ``sys/leader``."""
 
     address: str
     node_id: str
@@ -62,7 +62,7 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """What was gathered in one observation."""
+    """The nodes' statuses and the active node's member list (``peers``), from one observation."""
 
     statuses: tuple[Status, ...] = ()
     unreachable: tuple[UnreachableReason, ...] = ()
@@ -73,7 +73,7 @@ class Survey:
     unconfirmed: str = ""
     """Why the active node's list is not confirmed, as a sentence."""
     denied: str = ""
-    """Why Vault does not let us work, as a sentence."""
+    """Why Vault denied us access, as a sentence."""
 
     @property
     def confirmed(self) -> bool:
@@ -193,7 +193,8 @@ def why_unusable(node: Status) -> str:
 
 
 def why_older(node: Status, active: Status) -> str:
-    """Why this node must never lead, as the rest of a sentence."""
+    """Explain that a node is too old to take over from ``active``. The text follows the node's
+    name."""
     return (
         f"runs Vault {node.version}, but the active node runs {active.version}, and Vault must "
         f"not fail over to an older version. Deploy {active.version} or later. To downgrade, you "

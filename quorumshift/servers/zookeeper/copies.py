@@ -34,7 +34,7 @@ from quorumshift.servers.zookeeper.nodes import CONFIG
 
 _DIGEST_INTERVAL_ZXIDS = 128
 _READS_AT_ONCE = 50
-"""Reads that are sent together meet consecutive zxids, however fast the writes come."""
+"""Reads are sent in batches, because a batch sees consecutive zxids at any write rate."""
 _NO_CHANGE = Transaction([CheckVersion(CONFIG, -1)])
 _ALLOW_HASH = 'add "hash" to 4lw.commands.whitelist'
 _REMEDY = (

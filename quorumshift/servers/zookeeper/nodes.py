@@ -70,7 +70,8 @@ _ANY_ADDRESS = ("0.0.0.0", "::")
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """One line of the member list. ``ports``: ``:2888:3888``. ``client``: ``;0.0.0.0:2181``."""
+    """One line of the member list. ``ports`` and ``client`` keep their separators, as in
+    ``:2888:3888`` and ``;0.0.0.0:2181``."""
 
     host: str
     ports: str
@@ -93,7 +94,8 @@ class Ensemble:
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """A server that has just committed a write. ``obstacle``: why its members cannot be changed."""
+    """The status of a server that has just committed a write. ``obstacle`` is why it would refuse
+    to change the member list, if it would."""
 
     address: str
     raft_id: str

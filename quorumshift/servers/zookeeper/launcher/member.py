@@ -125,7 +125,8 @@ class Member:
         return not self.has_data and self._newest is None
 
     def bootstrap(self, record: Bootstrap) -> None:
-        """Start as one of the first voters. All of them make the same ids from the same record."""
+        """Configure this task as one of the first voters. IDs follow the order of the record's
+        sorted addresses, so all bootstrap nodes agree on them."""
         log.info("this task is a bootstrap node for cluster %s", record.cluster)
         task = self._task
         peer_ports_and_role = f"{task.peer_port}:{ELECTION_PORT}:participant"
