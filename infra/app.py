@@ -21,7 +21,11 @@ from quorumshift.domain.text import escape_control_characters
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """Run the app. An error prints one message; an invalid configuration exits with status 2."""
+    """Write the configured services' stacks as a CDK cloud assembly or a Terraform module.
+
+    Prints the error and exits with status 2 for an invalid configuration, or with status 1 if the
+    Lambda layer can't be built.
+    """
     parser = argparse.ArgumentParser(prog="python -m infra", description=__doc__)
     parser.add_argument(
         "--config",
@@ -40,18 +44,18 @@ def main(arguments: Sequence[str] | None = None) -> None:
     )
     parser.add_argument(
         "--libraries",
-        type=_folder,
+        type=_parse_libraries_folder,
         help="a folder that contains python/, used instead of the libraries in libraries.txt",
     )
     parser.add_argument("--format", choices=("cdk", "terraform"), default="cdk")
     options = parser.parse_args(arguments)
-    output, as_module = Path(options.output), options.format == "terraform"
+    output, is_terraform = Path(options.output), options.format == "terraform"
     files = options.config or [bundle.root() / "quorumshift.toml"]
     try:
-        loaded = [(file, load(file, options.overrides)) for file in files]
-        if as_module:
-            terraform.check(loaded, output)
-        refuse_conflicts(loaded)
+        loaded_files = [(file, load(file, options.overrides)) for file in files]
+        if is_terraform:
+            terraform.check(loaded_files, output)
+        refuse_conflicts(loaded_files)
     except InvalidConfiguration as error:
         print(escape_control_characters(str(error)), file=sys.stderr)
         raise SystemExit(2) from None
@@ -60,8 +64,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     from infra.stacks import synthesize  # takes seconds, so the arguments are checked first
 
     try:
-        configurations = [configuration for _, configuration in loaded]
-        if as_module:
+        configurations = [configuration for _, configuration in loaded_files]
+        if is_terraform:
             with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
                 assembly = synthesize(configurations, Path(folder), layer=options.libraries)
                 terraform.write_module(assembly, output)
@@ -72,43 +76,45 @@ def main(arguments: Sequence[str] | None = None) -> None:
         raise SystemExit(1) from None
 
 
-def _folder(text: str) -> Path:
+def _parse_libraries_folder(text: str) -> Path:
     folder = Path(text)
     if not (folder / "python").is_dir():
         raise argparse.ArgumentTypeError(f"folder {folder / 'python'} does not exist")
     return folder
 
 
-def refuse_conflicts(loaded: Sequence[tuple[Path, Configuration]]) -> None:
+def refuse_conflicts(loaded_files: Sequence[tuple[Path, Configuration]]) -> None:
     """Raise ``InvalidConfiguration`` if two configurations name the same resource."""
     owners: dict[tuple[str, str], Path] = {}
-    for path, configuration in loaded:
-        for key, name, remedy in _taken(configuration):
-            other = owners.setdefault((key, name), path)
-            if other is not path:
+    for path, configuration in loaded_files:
+        for key, name, remedy in _list_exclusive_resources(configuration):
+            first_path = owners.setdefault((key, name), path)
+            if first_path is not path:
                 raise InvalidConfiguration(
-                    f'{path}: {key} "{name}" is also used in {other}. {remedy}'
+                    f'{path}: {key} "{name}" is also used in {first_path}. {remedy}'
                 )
 
 
-def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
-    """List (key, name, remedy) for each resource that only one service may have. All other names in
-    AWS are made from ``service.name``."""
+def _list_exclusive_resources(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
+    """Yield (label, name, remedy for a conflict) for each resource that two services can't share.
+
+    All other AWS names are derived from ``service.name``, so they need no check of their own.
+    """
     names, adopt = configuration.names, configuration.adopt
-    another = "Rename one of them"
-    yield "service.name", configuration.service.name, another
-    # Even in two clusters: the log of the hooks and the metrics use this name.
-    yield "names.service", names.store, another
+    rename_remedy = "Rename one of them"
+    yield "service.name", configuration.service.name, rename_remedy
+    # This must be unique even across ECS clusters, because it names the evidence log and metrics.
+    yield "names.service", names.store, rename_remedy
     for service in configuration.ecs_services:
         yield (
             "ECS service",
             f"{names.cluster}/{service}",
             "A service can be in only one configuration file",
         )
-    yield "names.family", names.family, another
-    yield "names.application", names.application, another
+    yield "names.family", names.family, rename_remedy
+    yield "names.application", names.application, rename_remedy
     if not configuration.notifications.topic:
-        yield "names.topic", names.topic, another
+        yield "names.topic", names.topic, rename_remedy
     if not adopt.cluster:
         remedy = (
             "Only one stack can create the cluster, so change names.cluster in one file or set "
@@ -116,19 +122,20 @@ def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
         )
         yield "names.cluster", names.cluster, remedy
     if adopt.vpc and (namespace := configuration.discovery.cloud_map):
-        yield "discovery.cloud_map", f"{namespace} in {adopt.vpc}", another
+        yield "discovery.cloud_map", f"{namespace} in {adopt.vpc}", rename_remedy
     for key in ("blue_target_group", "green_target_group"):
         if group := getattr(adopt, key):
             yield "target group", group, "Each service needs its own two target groups"
     if not adopt.load_balancer:
         return
-    ports = configuration.load_balancer
+    balancer = configuration.load_balancer
     for port, listener in (
-        (ports.listener_port, adopt.production_listener),
-        (ports.test_listener_port, adopt.test_listener),
+        (balancer.listener_port, adopt.production_listener),
+        (balancer.test_listener_port, adopt.test_listener),
     ):
         if listener and configuration.created_for_ecs:
-            rule = f"{listener} with priority {ports.rule_priority}"
+            # The stack only adds a rule to the listener, so services can share the listener itself.
+            rule = f"{listener} with priority {balancer.rule_priority}"
             yield "listener rule", rule, "Change load_balancer.rule_priority in one of the files"
             continue
         yield "listener", f"{adopt.load_balancer}:{port}", "Change the port in one of the files"

@@ -15,8 +15,8 @@ from infra.permissions.roles import accept, exact_role
 from quorumshift import bundle
 from quorumshift.names import Names
 
-_SECONDS = 60
-RESPONSE_SECONDS = 5 * _SECONDS
+_TIMEOUT_SECONDS = 60
+RESPONSE_SECONDS = 5 * _TIMEOUT_SECONDS
 """How long CloudFormation waits for the function's response."""
 
 
@@ -29,15 +29,16 @@ def create_inline_function(
     role_description: str,
     statements: Iterable[dict[str, Any]],
 ) -> lambda_.Function:
-    """Create a function from a module in ``quorumshift/adapters/aws``, and name it after that."""
-    code = bundle.sources() / "quorumshift" / "adapters" / "aws" / f"{module}.py"
+    """Create a function named after a ``module`` of ``quorumshift/adapters/aws``, whose source is
+    embedded in the template."""
+    source_file = bundle.sources() / "quorumshift" / "adapters" / "aws" / f"{module}.py"
     return create_function(
         scope,
         names,
         f"{names.root}-{module.replace('_', '-')}",
-        code=lambda_.Code.from_inline(code.read_text(encoding="utf-8")),
+        code=lambda_.Code.from_inline(source_file.read_text(encoding="utf-8")),
         handler="index.handler",
-        seconds=_SECONDS,
+        seconds=_TIMEOUT_SECONDS,
         description=description,
         role_description=role_description,
         statements=statements,
@@ -57,8 +58,8 @@ def create_function(
     statements: Iterable[dict[str, Any]],
 ) -> lambda_.Function:
     """Create a function outside the VPC, so that it can always respond to CloudFormation."""
-    group = f"/aws/lambda/{name}"
-    streams = Arns(Stack.of(scope), names).log_streams(group)
+    log_group_name = f"/aws/lambda/{name}"
+    log_streams = Arns(Stack.of(scope), names).log_streams(log_group_name)
     function = lambda_.Function(
         scope,
         "Function",
@@ -72,7 +73,7 @@ def create_function(
         log_group=logs.LogGroup(
             scope,
             "Logs",
-            log_group_name=group,
+            log_group_name=log_group_name,
             retention=logs.RetentionDays.ONE_MONTH,
             removal_policy=RemovalPolicy.DESTROY,
         ),
@@ -80,13 +81,17 @@ def create_function(
             scope,
             "Role",
             service="lambda",
-            says_for_whom=False,
+            says_for_whom=False,  # no source conditions: Lambda isn't known to pass its source
             description=f"{name}: {role_description}",
             statements=[
                 *statements,
-                *(allow(f"logs:{verb}", streams) for verb in ("CreateLogStream", "PutLogEvents")),
+                *(
+                    allow(f"logs:{verb}", log_streams)
+                    for verb in ("CreateLogStream", "PutLogEvents")
+                ),
             ],
         ),
     )
+    # Suppress cdk-nag's rule that a function must use the latest runtime.
     accept(function, "L1", "same runtime as the other functions, supported until October 2028")
     return function

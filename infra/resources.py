@@ -1,7 +1,9 @@
-"""What the stacks of a service share: resources by id, ARN or name, and stack properties.
+"""Describes the resources that a service's stacks share, and the stacks' common properties.
 
-These are strings, not constructs. With a construct of another stack one could change that stack: a
-rule of a security group would then be defined where nobody looks for it. The CDK turns each value
+A resource is *adopted* if it already exists and is listed in ``[adopt]``, so no stack creates it.
+
+Resources are passed as IDs, ARNs and names. Passing a construct would let one stack modify another,
+for example by defining a security group rule where nobody looks for it. The CDK turns each value
 that another stack uses into a CloudFormation export. Nothing is looked up in AWS, so synthesis
 needs no account.
 """
@@ -22,7 +24,7 @@ from quorumshift.config.tags import stack_tags
 
 @dataclass(frozen=True, slots=True)
 class NetworkResources:
-    """The network, by ids.
+    """The IDs of the network's resources.
 
     ``vpc``: the VPC.
     ``private_subnets``: for tasks, functions and an internal load balancer.
@@ -55,15 +57,14 @@ class NetworkResources:
 
 @dataclass(frozen=True, slots=True)
 class TargetGroupNames:
-    """The names of a target group. ``full_name``: ``targetgroup/<name>/<id>``, as its metrics use
-    it."""
+    """A target group's names. ``full_name`` is its metric dimension,
+    ``targetgroup/<name>/<id>``."""
 
     name: str
     full_name: str
 
     @classmethod
     def adopted(cls, arn: str) -> TargetGroupNames:
-        """Read both names from the target group's ARN."""
         full_name = arn.rpartition(":")[2]
         return cls(name=full_name.split("/")[1], full_name=full_name)
 
@@ -106,11 +107,11 @@ class TrafficResources:
 
     @classmethod
     def absent(cls) -> TrafficResources:
-        """For an engine that shifts no traffic: every name is empty."""
+        """Return a placeholder with empty names, for an engine that shifts no traffic."""
         return cls("", "", TargetGroupNames("", ""), TargetGroupNames("", ""), "", "")
 
     def test_url(self, configuration: Configuration) -> str:
-        """Where the hooks send requests to green before users reach it."""
+        """Return the test listener's URL, at which the hooks test green before users reach it."""
         balancer = configuration.load_balancer
         return f"{balancer.scheme}://{self.dns_name}:{balancer.test_listener_port}"
 
@@ -122,9 +123,12 @@ def balancer_name(arn: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ServiceResources:
-    """The ECS service. ``task_roles``: the ARNs of the task and execution roles, which a deployment
-    passes to ECS. ``name``: the created or adopted service's; empty if the deployment stack creates
-    it. ``registry``: the ARN of its Cloud Map service, or empty."""
+    """The ECS service and its roles.
+
+    ``task_roles``: the ARNs of the task and execution roles, which a deployment passes to ECS.
+    ``name``: the service's name, or empty if the deployment stack creates the service.
+    ``registry``: the ARN of the Cloud Map service, if there is one.
+    """
 
     task_roles: tuple[str, ...]
     name: str = ""
@@ -141,13 +145,14 @@ class ServiceResources:
 
 
 def vpc(scope: Construct, vpc_id: str) -> ec2.IVpc:
-    """A VPC by its id. Its zones are never used, because the subnets are always given."""
+    """Refer to a VPC by its ID. The zone is a placeholder, because callers always specify
+    subnets."""
     zones = [Fn.select(0, Fn.get_azs(Stack.of(scope).region))]
     return ec2.Vpc.from_vpc_attributes(scope, "Vpc", vpc_id=vpc_id, availability_zones=zones)
 
 
 def subnets(scope: Construct, name: str, ids: Sequence[str]) -> ec2.SubnetSelection:
-    """Subnets by their ids."""
+    """Refer to subnets by their IDs. ``name`` is the prefix of their construct IDs."""
     Annotations.of(scope).acknowledge_warning(
         "@aws-cdk/aws-ec2:noSubnetRouteTableId", "nothing reads these subnets' route tables"
     )
@@ -160,7 +165,7 @@ def subnets(scope: Construct, name: str, ids: Sequence[str]) -> ec2.SubnetSelect
 
 
 def security_group(scope: Construct, name: str, group_id: str) -> ec2.ISecurityGroup:
-    """A security group by its id. Only the stack of the network defines its rules."""
+    """Refer to a security group by its ID. It's immutable: only the network stack defines rules."""
     return ec2.SecurityGroup.from_security_group_id(scope, name, group_id, mutable=False)
 
 
@@ -181,13 +186,16 @@ class StackProperties(TypedDict):
     suppress_template_indentation: bool
 
 
-def stack_properties(configuration: Configuration, part: str, what: str) -> StackProperties:
-    """The properties of the stack ``part``, which owns ``what``. Its name does not depend on where
-    it is in an app. CloudFormation copies the tags to all resources of the stack."""
+def stack_properties(configuration: Configuration, part: str, description: str) -> StackProperties:
+    """Build the properties of a stack. ``part`` is ``network``, ``service`` or ``deployment``.
+
+    The name is explicit, so that it doesn't depend on the stack's position in a CDK app.
+    CloudFormation copies the tags to all of the stack's resources.
+    """
     service, environment = configuration.service, configuration.environment
     return {
         "stack_name": f"{service.name}-{part}",
-        "description": f"Service {service.name}: {what}",
+        "description": f"Service {service.name}: {description}",
         "tags": stack_tags(configuration),
         "termination_protection": environment.is_kept,
         "suppress_template_indentation": True,

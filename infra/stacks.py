@@ -31,32 +31,32 @@ WORKFLOWS = ROOT / "workflows" / "golden"
 
 def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifacts) -> None:
     """Add the stacks of one service to ``scope``."""
-    before: list[Stack] = []
+    earlier_stacks: list[Stack] = []
     if is_needed(configuration):
-        made = NetworkStack(scope, configuration)
-        network = made.resources
-        before.append(made)
+        network_stack = NetworkStack(scope, configuration)
+        network = network_stack.resources
+        earlier_stacks.append(network_stack)
     else:
         network = NetworkResources.adopted(configuration)
     if configuration.adopt.service:
         traffic, service = None, ServiceResources.adopted(configuration)
     else:
-        running = ServiceStack(scope, configuration, network)
-        traffic, service = running.traffic, running.service
-        _after(running, before)
-        before.append(running)
+        service_stack = ServiceStack(scope, configuration, network)
+        traffic, service = service_stack.traffic, service_stack.service
+        _deploy_after(service_stack, earlier_stacks)
+        earlier_stacks.append(service_stack)
     stack_type = resources_of(configuration).deployment_stack
     deployment = stack_type(scope, configuration, network, traffic, service, artifacts)
-    _after(deployment, before)
+    _deploy_after(deployment, earlier_stacks)
     if configuration.checks_updates:
-        for stack in before:
+        for stack in earlier_stacks:
             UpdateCheck(stack, configuration, artifacts)
         UpdateCheck(deployment, configuration, artifacts).add_connection_check()
-    for stack in (*before, deployment):
-        # Not a tag: CloudFormation would update every resource with each release, listeners too.
+    for stack in (*earlier_stacks, deployment):
+        # Record our version as an output, such as NetworkVersion. With a tag, CloudFormation would
+        # update every resource with each release, including the listeners.
         CfnOutput(stack, f"{stack.node.id.rpartition('-')[2].title()}Version", value=VERSION)
-        # The CDK writes that a function depends on its role, which its reference says too. That is
-        # harmless, and cfn-lint warns of it.
+        # cfn-lint warns of the redundant but harmless DependsOn from each function to its role.
         stack.add_metadata("cfn-lint", {"config": {"ignore_checks": ["W3005"]}})
         # Don't set the feature flag instead: a team's own app may have chosen another value.
         Annotations.of(stack).acknowledge_warning(
@@ -68,11 +68,12 @@ def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifa
             iam.PermissionsBoundary.of(stack).apply(policy)
 
 
-def _after(stack: Stack, others: Iterable[Stack]) -> None:
-    """Deploy ``stack`` after the others, even if it refers to none of their resources: it needs
-    rules of the security groups, and finds the service by its name."""
-    for other in others:
-        stack.add_stack_dependency(other)
+def _deploy_after(stack: Stack, earlier_stacks: Iterable[Stack]) -> None:
+    """Add explicit dependencies on the earlier stacks. The CDK may not infer them, because
+    ``stack`` needs their security group rules and ECS service without referring to those resources.
+    """
+    for earlier_stack in earlier_stacks:
+        stack.add_stack_dependency(earlier_stack)
 
 
 def synthesize(
@@ -82,35 +83,37 @@ def synthesize(
     layer: Path | None = None,
     prepare: Callable[[App], None] = lambda _: None,
 ) -> Path:
-    """Write the cloud assembly to ``output`` and return that folder.
+    """Write the cloud assembly to ``output``, and return that folder. Raises ``CannotBuild``.
 
-    ``workflows``: the folder of the rendered state machines. ``layer``: a folder with the
-    third-party libraries, if they exist already. ``prepare`` gets the app first and may add checks.
-    Raises ``CannotBuild``.
+    ``workflows`` is the folder of the rendered state machines, and ``layer`` is a folder of
+    preinstalled libraries. ``prepare`` is called with the empty app, for example to add checks.
     """
     with tempfile.TemporaryDirectory(prefix="quorumshift-code-") as folder:
-        built = LambdaPackages(Path(folder), layer)
+        lambda_packages = LambdaPackages(Path(folder), layer)
         app = App(outdir=str(output), analytics_reporting=False)
         prepare(app)
         for configuration in configurations:
-            code = built.code(configuration)
-            artifacts = Artifacts(code, workflows, built.layer(configuration))
+            code = lambda_packages.code(configuration)
+            artifacts = Artifacts(code, workflows, lambda_packages.layer(configuration))
             add_stacks(app, configuration, artifacts)
         app.synth()
     return output
 
 
 class LambdaPackages:
-    """The packages for Lambda. Services that need the same packages share them. ``given``: a folder
-    to use for the layer."""
+    """Builds Lambda zips in ``folder``, once for all the services that need the same zip.
 
-    def __init__(self, folder: Path, given: Path | None = None) -> None:
-        self._folder, self._given = folder, given
+    If ``libraries_folder`` is set, the layer is made from that folder instead of downloads.
+    """
+
+    def __init__(self, folder: Path, libraries_folder: Path | None = None) -> None:
+        self._folder, self._libraries_folder = folder, libraries_folder
         self._code: dict[str, Path] = {}
         self._layers: dict[str, Path] = {}
 
     def code(self, configuration: Configuration) -> Path:
-        """The functions' zip."""
+        """Return the functions' zip, which differs between services only in the database's CA
+        file."""
         certificates = configuration.database.certificates
         if certificates not in self._code:
             target = self._folder / f"code-{len(self._code)}.zip"
@@ -118,14 +121,14 @@ class LambdaPackages:
         return self._code[certificates]
 
     def layer(self, configuration: Configuration) -> Path | None:
-        """The layer's zip file, for a service that needs one. Raises ``CannotBuild``."""
+        """Return the layer's zip, or ``None`` if the service needs none. Raises ``CannotBuild``."""
         if not libraries.needs_libraries(configuration):
             return None
         architecture = configuration.functions.architecture
         unused = libraries.find_unused(configuration)
         name = "-without-".join((architecture, *unused))
         if name not in self._layers:
-            folder = self._given
+            folder = self._libraries_folder
             if folder is None:
                 folder = libraries.build(ROOT, self._folder / name, architecture, unused)
             target = self._folder / f"libraries-{name}.zip"

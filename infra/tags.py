@@ -1,4 +1,7 @@
-"""Lets our tags give way to those that are known only when a CDK app is synthesized."""
+"""Removes our tags where they conflict with those of a user's own CDK app.
+
+IAM rejects tag keys that differ only in case, and the app's tags are known only during synthesis.
+"""
 
 from __future__ import annotations
 
@@ -9,23 +12,30 @@ from constructs import IConstruct
 
 from quorumshift.config.tags import other_spelling
 
-_ABOVE_ANY_TAG = 1000
+_REMOVAL_PRIORITY = 1000
 """A removal counts only if its priority is at least that of the tag."""
 
 
 def give_way(scope: IConstruct) -> None:
-    """Remove each tag of ours that a role in ``scope`` would also get in another case."""
+    """Add an aspect that removes any of our tags whose key differs only in case from another tag on
+    an IAM role in ``scope``."""
     after_tagging = AspectPriority.READONLY - 1
-    Aspects.of(scope).add(_GiveWay(), priority=after_tagging)
+    Aspects.of(scope).add(_ConflictingTagRemover(), priority=after_tagging)
 
 
 @jsii.implements(IAspect)
-class _GiveWay:
+class _ConflictingTagRemover:
     def visit(self, node: IConstruct) -> None:
+        """Remove our conflicting tags from a role, and from the stack whose tags the role
+        inherits."""
         if not isinstance(node, iam.CfnRole):
             return
-        of_stack = Stack.of(node).tags
-        keys = {*of_stack.tag_values(), *node.tags.tag_values()}
-        for tags, key in ((of_stack, "service"), (of_stack, "environment"), (node.tags, "Name")):
+        stack_tags = Stack.of(node).tags
+        keys = {*stack_tags.tag_values(), *node.tags.tag_values()}
+        for tags, key in (
+            (stack_tags, "service"),
+            (stack_tags, "environment"),
+            (node.tags, "Name"),
+        ):
             if other_spelling(key, keys):
-                tags.remove_tag(key, _ABOVE_ANY_TAG)
+                tags.remove_tag(key, _REMOVAL_PRIORITY)

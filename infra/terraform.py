@@ -114,26 +114,26 @@ output "$name" {
 """)
 
 
-def check(loaded: Sequence[tuple[Path, Configuration]], folder: Path) -> None:
-    """Raise ``InvalidConfiguration`` unless there is one configuration, its stack leaves the
-    service to Terraform, and ``folder`` holds none of the user's files."""
-    (file, configuration), *others = loaded
-    if others:
+def check(loaded_files: Sequence[tuple[Path, Configuration]], folder: Path) -> None:
+    """Raise ``InvalidConfiguration`` unless there is exactly one configuration, it guards an
+    existing service, and the output ``folder`` holds none of the user's files."""
+    (file, configuration), *other_files = loaded_files
+    if other_files:
         raise InvalidConfiguration(
-            f"--config was passed {len(loaded)} times, but a Terraform module guards only one "
+            f"--config was passed {len(loaded_files)} times, but a Terraform module guards only one "
             "cluster. Run the command once per file, with a different --output each time"
         )
     engine = configuration.deployment.engine
-    otherwise = "or omit --format terraform and deploy with the CDK"
+    cdk_advice = "or omit --format terraform and deploy with the CDK"
     if configuration.layout.has_load_balancer:
         raise InvalidConfiguration(
             f'{file}: deployment.engine = "{engine}" modifies the service and its listeners, and '
-            f'Terraform would revert those changes. Use the "rolling" engine, {otherwise}'
+            f'Terraform would revert those changes. Use the "rolling" engine, {cdk_advice}'
         )
     if not configuration.adopt.service:
         raise InvalidConfiguration(
             f"{file}: adopt.service is not set, but the Terraform module can only guard existing "
-            f"services. Generate the file with `quorumshift init --from-service`, {otherwise}"
+            f"services. Generate the file with `quorumshift init --from-service`, {cdk_advice}"
         )
     if not _may_overwrite(folder):
         raise InvalidConfiguration(
@@ -151,22 +151,24 @@ def _may_overwrite(folder: Path) -> bool:
 
 
 def write_module(assembly: Path, folder: Path) -> None:
-    """Write ``main.tf`` and ``assets/`` to ``folder``. ``assembly``: a guard, which is one
+    """Write ``main.tf`` and ``assets/`` to ``folder``, from the cloud assembly of a guard's
     stack."""
     (stack,) = stacks_of(assembly)
     main = _MAIN.substitute(
         header=_HEADER,
-        # At most 37 characters, of which service.name has up to 25.
-        prefix=_quoted(f"{stack.name.removesuffix('-deployment')}-guard-"),
-        assets="\n".join(f"    {_quoted(key)}," for key in sorted(stack.objects)),
-        name=_quoted(stack.name),
+        # A bucket prefix can have 37 characters, and service.name has at most 25.
+        prefix=_quote_hcl(f"{stack.name.removesuffix('-deployment')}-guard-"),
+        assets="\n".join(f"    {_quote_hcl(key)}," for key in sorted(stack.objects)),
+        name=_quote_hcl(stack.name),
         template=stack.key,
         bucket=BUCKET,
-        tags=", ".join(f"{_quoted(tag)} = {_quoted(text)}" for tag, text in stack.tags.items()),
+        tags=", ".join(
+            f"{_quote_hcl(tag)} = {_quote_hcl(text)}" for tag, text in stack.tags.items()
+        ),
     )
     outputs = "".join(
-        _OUTPUT.substitute(name=ours, description=description, key=key)
-        for key, (ours, description) in _OUTPUTS.items()
+        _OUTPUT.substitute(name=output_name, description=description, key=key)
+        for key, (output_name, description) in _OUTPUTS.items()
         if key in stack.template["Outputs"]
     )
     folder.mkdir(parents=True, exist_ok=True)
@@ -177,6 +179,6 @@ def write_module(assembly: Path, folder: Path) -> None:
         (folder / "assets" / key).write_bytes(content)
 
 
-def _quoted(text: str) -> str:
-    """A string of HCL in which nothing is interpolated."""
+def _quote_hcl(text: str) -> str:
+    """Return ``text`` as an HCL string literal in which nothing is interpolated."""
     return json.dumps(text, ensure_ascii=False).replace("${", "$${").replace("%{", "%%{")

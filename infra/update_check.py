@@ -23,9 +23,9 @@ from quorumshift.config.reading import as_stored
 from quorumshift.files import read_certificates
 from quorumshift.states import OBSERVE
 
-_SECONDS = 290
-_RESPONSE_SECONDS = 1200
-"""Lambda tries a function that crashes three times."""
+_TIMEOUT_SECONDS = 290
+_RESPONSE_TIMEOUT_SECONDS = 1200
+"""How long CloudFormation waits. This covers Lambda's three attempts at a function that crashes."""
 _BALANCER_READS = (
     "DescribeListeners",
     "DescribeRules",
@@ -39,11 +39,11 @@ class UpdateCheck(Construct):
     after the stack's other resources."""
 
     def __init__(self, stack: Stack, configuration: Configuration, artifacts: Artifacts) -> None:
-        others = stack.node.children
-        part = stack.node.id.rpartition("-")[2]
+        other_constructs = stack.node.children
+        part = stack.node.id.rpartition("-")[2]  # network, service or deployment
         super().__init__(stack, f"{part.title()}UpdateCheck")
         self._configuration = configuration
-        self._keys = select_checked_keys(as_stored(configuration))
+        self._checked_keys = select_checked_keys(as_stored(configuration))
         names = configuration.names
         self._function = create_function(
             self,
@@ -51,39 +51,45 @@ class UpdateCheck(Construct):
             f"{names.root}-check-{part}-update",
             code=lambda_.Code.from_asset(str(artifacts.code)),
             handler="tasks.check_update.handler",
-            seconds=_SECONDS,
+            seconds=_TIMEOUT_SECONDS,
             # The function is idle for months. The digest forces an update, which reactivates it.
-            description=f"Refuses stack updates that would harm the tasks ({_digest(self._keys)})",
+            description=f"Refuses stack updates that would harm the tasks ({_hash_text(self._checked_keys)})",
             role_description="reads the running service",
             statements=_list_statements(Arns(stack, names), configuration),
         )
         check = self._add_check("edit")
-        for construct in others:
+        for construct in other_constructs:
             construct.node.add_dependency(check)
 
     def add_connection_check(self) -> None:
-        """Also test the functions' new connection settings, once ``Observe`` has them."""
-        file = self._configuration.registry.certificates
-        certificates = read_certificates(Path(file)) if file else ""
+        """Add a check of the new connection settings, which runs after the ``Observe`` function has
+        been updated. The digest makes it run when only the database's CA certificates change, too.
+        """
+        ca_file = self._configuration.registry.certificates
+        certificates = read_certificates(Path(ca_file)) if ca_file else ""
         observe = Stack.of(self).node.find_child("Functions").node.find_child(OBSERVE)
-        self._add_check("connection", DatabaseCa=_digest(certificates)).node.add_dependency(observe)
+        self._add_check("connection", DatabaseCa=_hash_text(certificates)).node.add_dependency(
+            observe
+        )
 
     def _add_check(self, check: str, **properties: str) -> CfnResource:
+        """Add a custom resource that runs the named check whenever its properties change."""
         return CfnResource(
             self,
             check.title(),
             type="AWS::CloudFormation::CustomResource",
             properties={
                 "ServiceToken": self._function.function_arn,
-                "ServiceTimeout": _RESPONSE_SECONDS,
+                "ServiceTimeout": _RESPONSE_TIMEOUT_SECONDS,
                 "Check": check,
-                "Configuration": self._keys,
+                "Configuration": self._checked_keys,
                 **properties,
             },
         )
 
 
 def _list_statements(arns: Arns, configuration: Configuration) -> list[dict[str, Any]]:
+    """Return the IAM statements that let the check inspect the stacks and the running service."""
     deployment_stack = arns.of("cloudformation", "stack", f"{arns.names.stack}/*")
     statements = [
         allow("cloudformation:DescribeStacks", Aws.STACK_ID),
@@ -98,5 +104,5 @@ def _list_statements(arns: Arns, configuration: Configuration) -> list[dict[str,
     return statements
 
 
-def _digest(text: str) -> str:
+def _hash_text(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]

@@ -36,22 +36,24 @@ _LOG_IN_TO_DOCKER_HUB = (
 )
 
 
-def make_buildspec(build: Build, architecture: str, allowed: Sequence[str] = ()) -> dict[str, Any]:
+def make_buildspec(
+    build: Build, architecture: str, allowed_repositories: Sequence[str] = ()
+) -> dict[str, Any]:
     """Return the buildspec. The project must set ``REGISTRY`` and ``REPOSITORY``.
 
-    ``allowed`` is ``images.allow``, from which the Dockerfile may pull its base images.
+    ``allowed_repositories`` is ``images.allow``, from which the Dockerfile may pull base images.
     """
     options = _list_docker_options(build)
     settings = json.dumps([architecture, build.submodules, options])
     fingerprint = hashlib.sha256(settings.encode()).hexdigest()[:12]
-    image_matches = _compare_image(architecture, fingerprint)
+    image_matches = _build_image_match_command(architecture, fingerprint)
 
     choose_tag = f'export IMAGE="$IMAGE-{fingerprint}"'
     if _prefers_commit_tag(build):
         choose_tag = f"if {_IMAGE_EXISTS} && ! {image_matches}; then {choose_tag}; fi"
 
     environment: dict[str, Any] = {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]}
-    logins = [_LOG_IN_TO_ECR, *_list_base_image_logins(allowed)]
+    logins = [_LOG_IN_TO_ECR, *_list_base_image_logins(allowed_repositories)]
     if build.docker_hub_secret:
         logins.append(_LOG_IN_TO_DOCKER_HUB)
         environment["secrets-manager"] = {
@@ -65,7 +67,7 @@ def make_buildspec(build: Build, architecture: str, allowed: Sequence[str] = ())
             choose_tag,
             f'if {_IMAGE_EXISTS}; then export REUSE=true; echo "$IMAGE was built before";'
             " else export REUSE=false; fi",
-            f"export OPTIONS={_encode([f'--label={_LABEL}={fingerprint}', *options])}",
+            f"export OPTIONS={_encode_arguments([f'--label={_LABEL}={fingerprint}', *options])}",
         ],
         "build": [
             '$REUSE || echo "$OPTIONS" | base64 -d | xargs -0 docker build --tag "$IMAGE"',
@@ -86,10 +88,13 @@ def make_buildspec(build: Build, architecture: str, allowed: Sequence[str] = ())
     }
 
 
-def _list_base_image_logins(allowed: Sequence[str]) -> list[str]:
-    """Docker stores credentials per host, and an ECR token is valid only in its own region. A
-    failed login doesn't fail the build, because the Dockerfile may not use that registry."""
-    hosts = sorted({entry.partition("/")[0] for entry in allowed})
+def _list_base_image_logins(allowed_repositories: Sequence[str]) -> list[str]:
+    """Return a ``docker login`` command for each private ECR registry among these repositories.
+
+    Docker stores credentials per host, and an ECR token is valid only in its own region. A failed
+    login doesn't fail the build, because the Dockerfile may not use that registry.
+    """
+    hosts = sorted({entry.partition("/")[0] for entry in allowed_repositories})
     return [
         f"aws ecr get-login-password --region {registry.region}"
         f" | docker login --username AWS --password-stdin {host}"
@@ -112,19 +117,23 @@ def _as_local_path(path: str) -> str:
     return posixpath.join(".", posixpath.normpath(path))
 
 
-def _encode(arguments: list[str]) -> str:
+def _encode_arguments(arguments: list[str]) -> str:
     """Encode arguments for ``base64 -d | xargs -0``. Shell quoting wouldn't be enough, because
     CloudFormation would still expand ``{{resolve:...}}`` in a value."""
     return base64.b64encode("\0".join(arguments).encode()).decode()
 
 
 def _prefers_commit_tag(build: Build) -> bool:
-    """Whether 0.6.0 supported these settings. Users' scripts rely on its plain commit tags."""
+    """Whether to try the plain commit tag before a tag with a fingerprint.
+
+    This applies to the build settings that 0.6.0 supported, because users' scripts rely on that
+    release's plain commit tags.
+    """
     has_context = posixpath.normpath(build.context) != "."
     return not (has_context or build.target or build.args or build.submodules)
 
 
-def _compare_image(architecture: str, fingerprint: str) -> str:
+def _build_image_match_command(architecture: str, fingerprint: str) -> str:
     """Return a command that succeeds if the registry's ``$IMAGE`` was built with these settings.
     An image from 0.6.0 or from another tool has no label, so only its architecture is compared."""
     template = '{{.Architecture}}:{{index .Config.Labels "' + _LABEL + '"}}'

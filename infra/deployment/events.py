@@ -1,4 +1,8 @@
-"""Creates the EventBridge rules and schedules that invoke functions and start executions."""
+"""Creates the EventBridge rules and schedules that invoke functions and start executions.
+
+``Reconcile``, ``Watchdog``, ``Wake`` and ``Keep`` (the periodic reconciler) are Lambda functions.
+``deploy``, ``handover`` and ``pings`` are state machines. ``accept`` suppresses a cdk-nag rule.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +30,12 @@ from quorumshift.names import KEEP, Names
 from quorumshift.states import SAVE_SNAPSHOT
 
 _TASK_STATES = ("RUNNING", "DEACTIVATING", "DEPROVISIONING", "STOPPED")
-"""A task that ECS stops is DEACTIVATING until it has left its target groups, and still responds.
-One whose container has exited is DEPROVISIONING first."""
+"""The task states that trigger ``Reconcile``. A task that ECS stops is DEACTIVATING until it has
+left its target groups, and still responds. A task whose container exits is DEPROVISIONING first."""
 SERVICE_ACTION = "ECS Service Action"
-_SHORTEST_SECONDS = 60
+_MIN_RETENTION_SECONDS = 60
 """The shortest retention that SQS, Lambda and EventBridge allow."""
 _TWICE_A_WEEK = "cron(17 3 ? * MON,THU *)"
-"""Pings have no dead-letter queue, because losing two in a row does no harm."""
 REQUEST = {
     "taskDefinition": "current",
     "deploymentConfig": "CodeDeployDefault.ECSCanary10Percent5Minutes",
@@ -72,14 +75,15 @@ class UndeliveredEvents(Construct):
 
 
 class ReconcileRules(Construct):
-    """Invokes ``Reconcile``, which moves votes to where the tasks are between deployments.
+    """Invokes ``Reconcile``, which updates the voters to match the tasks between deployments.
 
-    ECS replaces a stopped task, but nobody gives the new one a vote; and it cannot scale in past a
-    voter. So task and service events trigger it. So does the end of an execution, during which
-    those are ignored. A failed handover does not: a retry would fail too.
+    ECS replaces a stopped task but doesn't make the new task a voter, and it can't scale in a
+    locked voter, so task and service events trigger the function. Those events are ignored during
+    an execution, so the end of an execution triggers it too. A failed handover doesn't, because a
+    retry would also fail.
 
-    ``reconciles``: ``False`` leaves only the events of tasks, which the bootstrap needs.
-    ``service_events``: the ``detail-type``s of the services' events that count.
+    If ``reconciles`` is false, only the rule for task events is created, which the bootstrap needs.
+    ``service_events`` lists the ``detail-type`` values of the ECS service events to match.
     """
 
     def __init__(
@@ -87,14 +91,14 @@ class ReconcileRules(Construct):
         scope: Construct,
         arns: Arns,
         function: lambda_.IFunction,
-        undelivered: sqs.IQueue,
+        dead_letters: sqs.IQueue,
         reconciles: bool,
         *,
         service_events: Sequence[str] = (SERVICE_ACTION,),
     ) -> None:
         super().__init__(scope, "Reconciliation")
         names = arns.names
-        target = targets.LambdaFunction(function, dead_letter_queue=undelivered)
+        target = targets.LambdaFunction(function, dead_letter_queue=dead_letters)
         events.Rule(
             self,
             "Tasks",
@@ -105,7 +109,7 @@ class ReconcileRules(Construct):
                 detail_type=["ECS Task State Change"],
                 detail={
                     "clusterArn": [arns.cluster()],
-                    "group": [f"service:{one}" for one in arns.service_names],
+                    "group": [f"service:{name}" for name in arns.service_names],
                     "lastStatus": list(_TASK_STATES),
                 },
             ),
@@ -123,14 +127,14 @@ class ReconcileRules(Construct):
             ),
             targets=[target],
         )
-        ends = [
+        end_statuses = [
             ("Deploy", names.deploy, ["SUCCEEDED", "FAILED", "TIMED_OUT", "ABORTED"]),
             ("Handover", names.handover, ["SUCCEEDED"]),
         ]
-        for construct, machine, statuses in ends:
+        for construct_id, machine, statuses in end_statuses:
             events.Rule(
                 self,
-                construct,
+                construct_id,
                 rule_name=f"{machine}-ended",
                 description=f"A {machine} execution ended, so tasks may have changed",
                 event_pattern=execution_ended(arns, machine, statuses),
@@ -139,23 +143,26 @@ class ReconcileRules(Construct):
 
 
 class MaintenanceRules(Construct):
-    """Invokes ``Reconcile`` when AWS announces that it will stop tasks. A notice names its services
-    in several forms, so the function decides whether it is for these. ``draining``: also for an
-    instance; the periodic reconciler finds that anyway."""
+    """Invokes ``Reconcile`` when AWS announces that it will stop tasks.
+
+    A retirement notice can identify its services in several formats, so the rule matches every
+    notice and the function filters them. ``draining`` adds a rule for draining container instances,
+    which the periodic reconciler would otherwise find on its next run.
+    """
 
     def __init__(
         self,
         scope: Construct,
         arns: Arns,
         function: lambda_.IFunction,
-        undelivered: sqs.IQueue,
+        dead_letters: sqs.IQueue,
         *,
         draining: bool = True,
     ) -> None:
         super().__init__(scope, "Maintenance")
         root, target = (
             arns.names.root,
-            targets.LambdaFunction(function, dead_letter_queue=undelivered),
+            targets.LambdaFunction(function, dead_letter_queue=dead_letters),
         )
         events.Rule(
             self,
@@ -184,9 +191,10 @@ class MaintenanceRules(Construct):
 
 
 def share_permission(function: lambda_.IFunction, arns: Arns, *scopes: Construct) -> None:
-    """Let the rules in these constructs invoke ``function`` by one permission, not one each."""
+    """Replace the permissions that the CDK adds to each rule in ``scopes`` with a single permission
+    that lets all of the service's rules invoke ``function``."""
     stack = Stack.of(function)
-    shared = lambda_.CfnPermission(
+    shared_permission = lambda_.CfnPermission(
         stack,
         "RulesMayInvoke",
         action="lambda:InvokeFunction",
@@ -196,53 +204,60 @@ def share_permission(function: lambda_.IFunction, arns: Arns, *scopes: Construct
             service="events", resource="rule", resource_name=f"{arns.names.root}-*"
         ),
     )
-    for rule in (one for scope in scopes for one in scope.node.children):
-        for own in rule.node.children:
-            if isinstance(own, lambda_.CfnPermission):
-                rule.node.try_remove_child(own.node.id)
-        rule.node.add_dependency(shared)
+    for rule in (construct for scope in scopes for construct in scope.node.children):
+        for child in rule.node.children:
+            if isinstance(child, lambda_.CfnPermission):
+                rule.node.try_remove_child(child.node.id)
+        rule.node.add_dependency(shared_permission)
 
 
 class WatchdogRules(Construct):
-    """Invokes ``Watchdog`` after an execution that did not succeed.
+    """Invokes ``Watchdog`` to clean up after an execution that didn't succeed.
 
-    When an execution is stopped or times out, no Catch runs. One that fails because its functions
-    cannot run has cleaned up nothing. Either way, the engine may still wait for a hook's result.
+    When an execution is stopped or times out, no Catch runs. An execution that fails because its
+    functions can't run hasn't cleaned up either. The engine may still be waiting for a hook's
+    result.
     """
 
     def __init__(
-        self, scope: Construct, arns: Arns, function: lambda_.IFunction, undelivered: sqs.IQueue
+        self, scope: Construct, arns: Arns, function: lambda_.IFunction, dead_letters: sqs.IQueue
     ) -> None:
         super().__init__(scope, "WatchdogRules")
-        for construct, machine in ("Deploy", arns.names.deploy), ("Handover", arns.names.handover):
+        for construct_id, machine in (
+            ("Deploy", arns.names.deploy),
+            ("Handover", arns.names.handover),
+        ):
             events.Rule(
                 self,
-                construct,
+                construct_id,
                 rule_name=f"{machine}-watchdog",
                 description=f"A {machine} execution failed and may need cleanup",
                 event_pattern=execution_ended(arns, machine, ("ABORTED", "TIMED_OUT", "FAILED")),
-                targets=[targets.LambdaFunction(function, dead_letter_queue=undelivered)],
+                targets=[targets.LambdaFunction(function, dead_letter_queue=dead_letters)],
             )
 
 
 class WakeRules(Construct):
-    """Wakes an execution of ``deploy`` between two polls. ``queue`` holds each wait's task token.
+    """Ends a ``deploy`` execution's wait between polls early, when the deployment makes progress.
 
-    No event is kept or retried for long: the next poll comes anyway.
+    ``queue`` holds each wait's task token. Events and tokens expire quickly, because the next poll
+    happens anyway.
     """
 
     def __init__(self, scope: Construct, configuration: Configuration) -> None:
         super().__init__(scope, "Waking")
         self._names = configuration.names
-        kept = Duration.seconds(max(_SHORTEST_SECONDS, configuration.deployment.poll_seconds))
+        retention = Duration.seconds(
+            max(_MIN_RETENTION_SECONDS, configuration.deployment.poll_seconds)
+        )
         self.queue = sqs.Queue(
             self,
             "Queue",
             queue_name=self._names.waits,
             encryption=sqs.QueueEncryption.SQS_MANAGED,
             enforce_ssl=True,
-            retention_period=kept,
-            visibility_timeout=kept,
+            retention_period=retention,
+            visibility_timeout=retention,
         )
         accept(
             self.queue,
@@ -253,19 +268,22 @@ class WakeRules(Construct):
     def invoke(
         self, function: lambda_.IFunction, patterns: Mapping[str, events.EventPattern]
     ) -> None:
-        """Invoke ``Wake`` for these events. The start of a deployment is among them, so that the
-        first hook's result does not wait for two cold starts."""
-        soon = Duration.seconds(_SHORTEST_SECONDS)
-        function.configure_async_invoke(retry_attempts=0, max_event_age=soon)
-        for what, pattern in patterns.items():
+        """Add a rule that invokes the ``Wake`` function for each pattern, keyed by its subject.
+
+        The patterns include the start of a deployment. That warms the function up, so the first
+        hook's result doesn't wait for two cold starts.
+        """
+        max_event_age = Duration.seconds(_MIN_RETENTION_SECONDS)
+        function.configure_async_invoke(retry_attempts=0, max_event_age=max_event_age)
+        for subject, pattern in patterns.items():
             events.Rule(
                 self,
-                what,
-                rule_name=f"{self._names.root}-wake-{what}",
-                description=f"Triggers an immediate poll when a {what} for {self._names.service} "
+                subject,
+                rule_name=f"{self._names.root}-wake-{subject}",
+                description=f"Triggers an immediate poll when a {subject} for {self._names.service} "
                 "changes state",
                 event_pattern=pattern,
-                targets=[targets.LambdaFunction(function, max_event_age=soon)],
+                targets=[targets.LambdaFunction(function, max_event_age=max_event_age)],
             )
 
 
@@ -274,33 +292,33 @@ class PeriodicSchedule(Construct):
     one is due."""
 
     def __init__(
-        self, scope: Construct, arns: Arns, function: lambda_.IFunction, undelivered: sqs.IQueue
+        self, scope: Construct, arns: Arns, function: lambda_.IFunction, dead_letters: sqs.IQueue
     ) -> None:
         super().__init__(scope, "Keeper")
         names = arns.names
-        role = _scheduler_role(
+        role = _create_scheduler_role(
             self,
             arns,
             f"Invokes {names.function(KEEP)} on a schedule",
             allow("lambda:InvokeFunction", arns.function(KEEP)),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _periodic(self, names, function, role, undelivered)
+        _schedule_periodic_reconciler(self, names, function, role, dead_letters)
 
 
 class SnapshotSchedule(Construct):
     """Invokes ``SaveSnapshot`` every hour, which saves the daily snapshot if it's due."""
 
-    def __init__(self, scope: Construct, arns: Arns, undelivered: sqs.IQueue) -> None:
+    def __init__(self, scope: Construct, arns: Arns, dead_letters: sqs.IQueue) -> None:
         super().__init__(scope, "SnapshotSchedule")
-        role = _scheduler_role(
+        role = _create_scheduler_role(
             self,
             arns,
             f"Invokes {arns.names.function(SAVE_SNAPSHOT)} on a schedule",
             allow("lambda:InvokeFunction", arns.function(SAVE_SNAPSHOT)),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _daily_snapshot(self, arns, role, undelivered)
+        _schedule_daily_snapshot(self, arns, role, dead_letters)
 
 
 class PingSchedule(Construct):
@@ -313,41 +331,41 @@ class PingSchedule(Construct):
 
     def __init__(self, scope: Construct, arns: Arns) -> None:
         super().__init__(scope, "Pings")
-        role = _scheduler_role(
+        role = _create_scheduler_role(
             self,
             arns,
             f"Keeps the Lambda functions for {arns.names.service} active",
             allow("states:StartExecution", arns.state_machine(arns.names.pings)),
         )
-        _pings(self, arns, role)
+        _schedule_pings(self, arns, role)
 
 
 class CanarySchedule(Construct):
-    """Starts ``deploy`` with the current revision, as a canary.
+    """Redeploys the current revision on a schedule, to show whether deployments still work.
 
-    Scheduler chooses the names of the executions, so no two are the same. A failed start is retried
-    for an hour. Then the request goes to the dead-letter queue.
+    Scheduler gives each execution a unique name. A failed start is retried for an hour, and then
+    the request goes to the dead-letter queue.
     """
 
     def __init__(
-        self, scope: Construct, configuration: Configuration, arns: Arns, undelivered: sqs.IQueue
+        self, scope: Construct, configuration: Configuration, arns: Arns, dead_letters: sqs.IQueue
     ) -> None:
         super().__init__(scope, "Schedule")
         names = arns.names
-        deploy = arns.state_machine(names.deploy)
-        role = _scheduler_role(
+        deploy_arn = arns.state_machine(names.deploy)
+        role = _create_scheduler_role(
             self,
             arns,
             f"Starts {names.deploy} on a schedule",
-            allow("states:StartExecution", deploy),
+            allow("states:StartExecution", deploy_arn),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _canary(self, configuration, deploy, REQUEST, role, undelivered)
+        _schedule_canary(self, configuration, deploy_arn, REQUEST, role, dead_letters)
 
 
 class GuardSchedules(Construct):
-    """The same three for a guard, with one role. The pings are one execution of a state machine,
-    and the canary exists only if it is enabled. So does that of the daily snapshot."""
+    """A guard's schedules, which share one role: the periodic reconciler, the pings and, if they're
+    enabled, the daily snapshot and the canary deployment."""
 
     def __init__(
         self,
@@ -355,62 +373,67 @@ class GuardSchedules(Construct):
         configuration: Configuration,
         arns: Arns,
         keep: lambda_.IFunction,
-        undelivered: sqs.IQueue,
+        dead_letters: sqs.IQueue,
     ) -> None:
         super().__init__(scope, "Keeper")
         names, has_canary = arns.names, configuration.schedule.enabled
-        pings, deploy = arns.state_machine(names.pings), arns.state_machine(names.deploy)
-        invoked = (KEEP, SAVE_SNAPSHOT) if configuration.raft.snapshot_daily else (KEEP,)
-        role = _scheduler_role(
+        pings_arn, deploy_arn = arns.state_machine(names.pings), arns.state_machine(names.deploy)
+        functions = (KEEP, SAVE_SNAPSHOT) if configuration.raft.snapshot_daily else (KEEP,)
+        role = _create_scheduler_role(
             self,
             arns,
             f"Runs the schedules for {names.root}",
-            allow("lambda:InvokeFunction", *map(arns.function, invoked)),
-            allow("states:StartExecution", pings, *([deploy] if has_canary else [])),
+            allow("lambda:InvokeFunction", *map(arns.function, functions)),
+            allow("states:StartExecution", pings_arn, *([deploy_arn] if has_canary else [])),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _periodic(self, names, keep, role, undelivered)
-        _pings(self, arns, role)
+        _schedule_periodic_reconciler(self, names, keep, role, dead_letters)
+        _schedule_pings(self, arns, role)
         if configuration.raft.snapshot_daily:
-            _daily_snapshot(self, arns, role, undelivered)
-        if has_canary:
-            request = {key: one for key, one in REQUEST.items() if key != "deploymentConfig"}
-            _canary(self, configuration, deploy, request, role, undelivered)
+            _schedule_daily_snapshot(self, arns, role, dead_letters)
+        if has_canary:  # a guard shifts no traffic, so it takes no deployment configuration
+            request = {key: value for key, value in REQUEST.items() if key != "deploymentConfig"}
+            _schedule_canary(self, configuration, deploy_arn, request, role, dead_letters)
 
 
-def _daily_snapshot(scope: Construct, arns: Arns, role: iam.IRole, undelivered: sqs.IQueue) -> None:
+def _schedule_daily_snapshot(
+    scope: Construct, arns: Arns, role: iam.IRole, dead_letters: sqs.IQueue
+) -> None:
     _Schedule(
         scope,
         "DailySnapshot",
         name=arns.names.backup,
         description="Saves a snapshot if the last one is a day old",
         schedule_expression="rate(1 hour)",  # so a failure is tried again soon
-        flexible_time_window=_window(0),
+        flexible_time_window=_build_time_window(0),
         state="ENABLED",
-        target=_retried(arns.function(SAVE_SNAPSHOT), role, {DAILY: True}, undelivered, 1800, 3),
+        target=_build_retrying_target(
+            arns.function(SAVE_SNAPSHOT), role, {DAILY: True}, dead_letters, 1800, 3
+        ),
     )
 
 
-def _pings(scope: Construct, arns: Arns, role: iam.IRole) -> None:
-    machine = arns.state_machine(arns.names.pings)
+def _schedule_pings(scope: Construct, arns: Arns, role: iam.IRole) -> None:
+    """Schedule the pings, without a dead-letter queue: losing two in a row does no harm."""
+    pings_arn = arns.state_machine(arns.names.pings)
     _Schedule(
         scope,
         "Pings",
         name=arns.names.pings,
         description="Pings the Lambda functions so that they do not become inactive",
         schedule_expression=_TWICE_A_WEEK,
-        flexible_time_window=_window(0),
+        flexible_time_window=_build_time_window(0),
         state="ENABLED",
-        target=_Schedule.TargetProperty(arn=machine, role_arn=role.role_arn, input="{}"),
+        target=_Schedule.TargetProperty(arn=pings_arn, role_arn=role.role_arn, input="{}"),
     )
 
 
-def _periodic(
+def _schedule_periodic_reconciler(
     scope: Construct,
     names: Names,
-    keep: lambda_.IFunction,
+    keep_function: lambda_.IFunction,
     role: iam.IRole,
-    undelivered: sqs.IQueue,
+    dead_letters: sqs.IQueue,
 ) -> None:
     _Schedule(
         scope,
@@ -419,19 +442,21 @@ def _periodic(
         description=f"Reconciles locks, voters, scaling and deployments for {names.service} when "
         "no execution is managing them",
         schedule_expression=f"rate({EVERY_SECONDS // 60} minutes)",
-        flexible_time_window=_window(0),
+        flexible_time_window=_build_time_window(0),
         state="ENABLED",
-        target=_retried(keep.function_arn, role, {}, undelivered, EVERY_SECONDS, 3),
+        target=_build_retrying_target(
+            keep_function.function_arn, role, {}, dead_letters, EVERY_SECONDS, 3
+        ),
     )
 
 
-def _canary(
+def _schedule_canary(
     scope: Construct,
     configuration: Configuration,
-    deploy: str,
+    deploy_arn: str,
     request: Mapping[str, object],
     role: iam.IRole,
-    undelivered: sqs.IQueue,
+    dead_letters: sqs.IQueue,
 ) -> None:
     names, settings = configuration.names, configuration.schedule
     _Schedule(
@@ -442,13 +467,13 @@ def _canary(
         "another deployment is in progress. See [schedule] in quorumshift.toml",
         schedule_expression=settings.expression,
         schedule_expression_timezone=settings.time_zone,
-        flexible_time_window=_window(settings.window_minutes),
+        flexible_time_window=_build_time_window(settings.window_minutes),
         state="ENABLED" if settings.enabled else "DISABLED",
-        target=_retried(deploy, role, request, undelivered, 3600, 10),
+        target=_build_retrying_target(deploy_arn, role, request, dead_letters, 3600, 10),
     )
 
 
-def _scheduler_role(
+def _create_scheduler_role(
     scope: Construct, arns: Arns, description: str, *statements: dict[str, Any]
 ) -> iam.IRole:
     return exact_role(
@@ -461,21 +486,27 @@ def _scheduler_role(
     )
 
 
-def _retried(
-    arn: str, role: iam.IRole, payload: object, undelivered: sqs.IQueue, seconds: int, attempts: int
+def _build_retrying_target(
+    arn: str,
+    role: iam.IRole,
+    payload: object,
+    dead_letters: sqs.IQueue,
+    max_age_seconds: int,
+    max_retries: int,
 ) -> scheduler.CfnSchedule.TargetProperty:
     return _Schedule.TargetProperty(
         arn=arn,
         role_arn=role.role_arn,
         input=json.dumps(payload),
-        dead_letter_config=_Schedule.DeadLetterConfigProperty(arn=undelivered.queue_arn),
+        dead_letter_config=_Schedule.DeadLetterConfigProperty(arn=dead_letters.queue_arn),
         retry_policy=_Schedule.RetryPolicyProperty(
-            maximum_event_age_in_seconds=seconds, maximum_retry_attempts=attempts
+            maximum_event_age_in_seconds=max_age_seconds, maximum_retry_attempts=max_retries
         ),
     )
 
 
-def _window(minutes: int) -> scheduler.CfnSchedule.FlexibleTimeWindowProperty:
+def _build_time_window(minutes: int) -> scheduler.CfnSchedule.FlexibleTimeWindowProperty:
+    """Let Scheduler start up to ``minutes`` late, or exactly on time if that is 0."""
     return _Schedule.FlexibleTimeWindowProperty(
         mode="FLEXIBLE" if minutes else "OFF", maximum_window_in_minutes=minutes or None
     )

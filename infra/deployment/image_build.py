@@ -20,12 +20,12 @@ from quorumshift.config.deployment import Build
 from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.names import Names
 
-_MACHINES = {
+_BUILD_IMAGES = {
     X86_64: codebuild.LinuxBuildImage.STANDARD_7_0,
     ARM64: codebuild.LinuxArmBuildImage.AMAZON_LINUX_2023_STANDARD_3_0,
 }
 """Architecture → build image: Docker builds for the processor that it runs on."""
-_SIZES = {
+_COMPUTE_TYPES = {
     "small": codebuild.ComputeType.SMALL,
     "medium": codebuild.ComputeType.MEDIUM,
     "large": codebuild.ComputeType.LARGE,
@@ -35,7 +35,7 @@ _SIZES = {
 
 
 def registry() -> str:
-    """The ECR registry of the account."""
+    """Return the hostname of the ECR registry in the stack's account and region."""
     return f"{Aws.ACCOUNT_ID}.dkr.ecr.{Aws.REGION}.{Aws.URL_SUFFIX}"
 
 
@@ -46,14 +46,14 @@ class ImageBuild(Construct):
         self, scope: Construct, configuration: Configuration, names: Names, arns: Arns
     ) -> None:
         super().__init__(scope, "Build")
-        build, allowed = configuration.build, configuration.images.allow
+        build, allowed_repositories = configuration.build, configuration.images.allow
         architecture = configuration.service.architecture
         owner, repository = urlsplit(build.repository).path.strip("/").split("/")
-        group = names.build_log_group
+        log_group_name = names.build_log_group
         log_group = logs.LogGroup(
             self,
             "Logs",
-            log_group_name=group,
+            log_group_name=log_group_name,
             retention=logs.RetentionDays.ONE_MONTH,
             removal_policy=RemovalPolicy.DESTROY,
         )
@@ -62,7 +62,7 @@ class ImageBuild(Construct):
             "Project",
             project_name=names.project,
             description=f"Builds the image of {names.service} from one commit",
-            role=self._role(arns, group, build, allowed),
+            role=self._role(arns, log_group_name, build, allowed_repositories),
             source=codebuild.Source.git_hub(
                 owner=owner,
                 repo=repository.removesuffix(".git"),
@@ -71,8 +71,8 @@ class ImageBuild(Construct):
                 report_build_status=False,  # it would need write access to the repository
             ),
             environment=codebuild.BuildEnvironment(
-                build_image=_MACHINES[architecture],
-                compute_type=_SIZES.get(build.size),
+                build_image=_BUILD_IMAGES[architecture],
+                compute_type=_COMPUTE_TYPES.get(build.size),
                 privileged=True,
             ),
             environment_variables={
@@ -83,7 +83,7 @@ class ImageBuild(Construct):
                 }.items()
             },
             build_spec=codebuild.BuildSpec.from_object(
-                make_buildspec(build, architecture, allowed)
+                make_buildspec(build, architecture, allowed_repositories)
             ),
             timeout=Duration.hours(1),
             grant_report_group_permissions=False,
@@ -95,13 +95,17 @@ class ImageBuild(Construct):
             resource = cast("codebuild.CfnProject", project.node.default_child)
             auth = {"Type": "CODECONNECTIONS", "Resource": build.connection}
             resource.add_property_override("Source.Auth", auth)
-        accept(
+        accept(  # suppresses a cdk-nag rule
             project,
             "CB4",
             "the project has no artifacts or caches to encrypt, and pushes its images to ECR",
         )
 
-    def _role(self, arns: Arns, group: str, build: Build, allowed: tuple[str, ...]) -> iam.IRole:
+    def _role(
+        self, arns: Arns, log_group_name: str, build: Build, allowed_repositories: tuple[str, ...]
+    ) -> iam.IRole:
+        """Create the role that pushes the image, pulls base images, writes the build's log, and
+        uses the GitHub connection and Docker Hub secret if they're configured."""
         statements = [
             allow(f"ecr:{verb}", arns.repository())
             for verb in (
@@ -115,11 +119,11 @@ class ImageBuild(Construct):
                 "UploadLayerPart",
             )
         ]
-        if base_images := arns.allowed_repositories(allowed):
+        if base_images := arns.allowed_repositories(allowed_repositories):
             statements += joined(allow(action, *base_images) for action in PULL_IMAGES)
         statements.append(allow("ecr:GetAuthorizationToken", "*"))
         statements += [
-            allow(f"logs:{verb}", arns.log_streams(group))
+            allow(f"logs:{verb}", arns.log_streams(log_group_name))
             for verb in ("CreateLogStream", "PutLogEvents")
         ]
         statements += [allow(action, build.connection) for action in build.connection_actions]

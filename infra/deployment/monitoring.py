@@ -19,29 +19,33 @@ from infra.permissions.grants import Arns
 from infra.resources import TargetGroupNames, TrafficResources
 from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group
-from quorumshift.domain.deployment import poll as polled
+from quorumshift.domain.deployment import poll
 from quorumshift.domain.deployment.poll import DIMENSION, NAMESPACE
 from quorumshift.domain.recovery.gaps import METRIC
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.names import KEEP, Names
 
-_USE = ("kms:Decrypt", "kms:GenerateDataKey*")
-_STOPS = (
+_KEY_ACTIONS = ("kms:Decrypt", "kms:GenerateDataKey*")
+_ROLLBACK_ADVICE = (
     "Any deployment in progress is stopped and rolled back. Run `quorumshift status` to see which "
     "version is serving traffic."
 )
-_ENDS = {"ExecutionsFailed": ("failed", "failed"), "ExecutionsTimedOut": ("late", "timed out")}
-_DEPLOY = (
+_FAILURE_METRICS = {
+    "ExecutionsFailed": ("failed", "failed"),
+    "ExecutionsTimedOut": ("late", "timed out"),
+}
+"""Step Functions metric → the suffix of its alarm's name, and the wording in its description."""
+_DEPLOY_ADVICE = (
     "Run `quorumshift watch` to see what happened, and `quorumshift status` to see which version "
     "is running. A rolled-back deployment also counts as failed. If you received no other "
     "notification, the Lambda functions are unable to run."
 )
-_HANDOVER = (
+_HANDOVER_ADVICE = (
     "Run `quorumshift plan` to see which nodes are voters, and `quorumshift status` for the "
     "deployment's progress. An unfinished deployment rolls back automatically. Do not stop a "
     "voter's task."
 )
-_PERIOD = Duration.minutes(1)
+_GRAPH_PERIOD = Duration.minutes(1)
 
 
 def target_metric(
@@ -52,8 +56,8 @@ def target_metric(
     period: Duration,
     label: str | None = None,
 ) -> cloudwatch.Metric:
-    """Return a target group's metric. ``name``: as in the User Guide for Application Load
-    Balancers, "CloudWatch metrics". The dimensions are the last parts of ARNs."""
+    """Build a target group's metric. The User Guide for Application Load Balancers lists the names
+    under "CloudWatch metrics". Each dimension is the last part of an ARN."""
     return cloudwatch.Metric(
         namespace="AWS/ApplicationELB",
         metric_name=name,
@@ -65,8 +69,8 @@ def target_metric(
 
 
 class NotificationTopic(Construct):
-    """The SNS ``topic`` to which functions and alarms publish, with its subscriptions. Nothing is
-    created for a topic of the team's own."""
+    """The SNS ``topic`` to which functions and alarms publish, with its subscriptions. If the
+    configuration names an existing topic, nothing is created."""
 
     def __init__(
         self,
@@ -102,16 +106,19 @@ class NotificationTopic(Construct):
                 subscriptions.EmailSubscription(configuration.notifications.email)
             )
 
-    def post_to(self, function: lambda_.IFunction, undelivered: sqs.IQueue) -> None:
-        """Call ``function`` for every message. ``undelivered``: keeps a message if that fails."""
+    def post_to(self, function: lambda_.IFunction, dead_letters: sqs.IQueue) -> None:
+        """Invoke ``function`` for every message, and queue the messages that can't be delivered."""
         self.topic.add_subscription(
-            subscriptions.LambdaSubscription(function, dead_letter_queue=undelivered)
+            subscriptions.LambdaSubscription(function, dead_letter_queue=dead_letters)
         )
 
     def _key(self, names: Names) -> kms.Key:
-        """The topic's own key, which costs a dollar a month. The policy of AWS's key for SNS does
-        not allow CloudWatch to use it, and cannot be changed (Amazon SNS Developer Guide, "Enable
-        compatibility between event sources from AWS services and encrypted topics")."""
+        """Create the topic's KMS key, which costs a dollar a month.
+
+        CloudWatch can't use the AWS managed key for SNS, whose policy can't be changed (Amazon SNS
+        Developer Guide, "Enable compatibility between event sources from AWS services and encrypted
+        topics").
+        """
         key = kms.Key(
             self,
             "Key",
@@ -123,8 +130,8 @@ class NotificationTopic(Construct):
             iam.PolicyStatement(
                 sid="Publishers",
                 principals=[iam.ServicePrincipal("cloudwatch.amazonaws.com")],
-                actions=list(_USE),
-                # Without a condition, as on that page. The policy of the topic decides whose alarms
+                actions=list(_KEY_ACTIONS),
+                # There's no condition, as in that guide. The topic's policy decides whose alarms
                 # may publish.
                 resources=["*"],
             )
@@ -134,7 +141,7 @@ class NotificationTopic(Construct):
             iam.PolicyStatement(
                 sid="ThroughTheTopic",
                 principals=[iam.AnyPrincipal()],
-                actions=list(_USE),
+                actions=list(_KEY_ACTIONS),
                 resources=["*"],
                 conditions={
                     "StringEquals": {
@@ -150,11 +157,11 @@ class NotificationTopic(Construct):
 class DeploymentAlarms(Construct):
     """The alarms that stop a deployment: response time, failed requests and unhealthy hosts.
 
-    Each colour has its own. The two target groups swap roles with every deployment, so alarms
-    for one group would watch an empty one half of the time. An empty group sends no data, and
-    missing data fires no alarm.
+    Each target group has its own alarms. The groups swap roles with every deployment, so alarms for
+    only one would watch an empty group half of the time. An empty group sends no data, and missing
+    data fires no alarm.
 
-    ``names``: the names of these alarms and of the team's own alarms.
+    ``names`` lists these alarms and the user's existing alarms from ``alarms.own``.
     """
 
     def __init__(
@@ -166,13 +173,13 @@ class DeploymentAlarms(Construct):
     ) -> None:
         super().__init__(scope, "Alarms")
         self._configuration, self._traffic = configuration, traffic
-        self._made: list[cloudwatch.Alarm] = []
+        self._alarms: list[cloudwatch.Alarm] = []
         for colour, group in (("blue", traffic.blue), ("green", traffic.green)):
             self._add_those_of(colour, group)
         if configuration.notifications.alarms:
-            for alarm in self._made:
+            for alarm in self._alarms:
                 alarm.add_alarm_action(actions.SnsAction(topic))
-        self.names = [*(alarm.alarm_name for alarm in self._made), *configuration.alarms.own]
+        self.names = [*(alarm.alarm_name for alarm in self._alarms), *configuration.alarms.own]
 
     def _add_those_of(self, colour: str, group: TargetGroupNames) -> None:
         settings = self._configuration.alarms
@@ -199,8 +206,11 @@ class DeploymentAlarms(Construct):
         )
 
     def _failed_percent(self, group: TargetGroupNames, period: Duration) -> cloudwatch.IMetric:
-        """Return the percentage of 5xx responses. Fewer than three count as none: they do not prove
-        a bad version. A period without any has no data, as the load balancer reports no zero."""
+        """Build the metric for the percentage of 5xx responses.
+
+        Fewer than three errors count as 0%, because they don't prove that a version is bad. A
+        period without errors has no data, because the load balancer doesn't report zeros.
+        """
         return cloudwatch.MathExpression(
             expression="IF(failed > 2, 100 * failed / requests, 0)",
             using_metrics={
@@ -217,12 +227,12 @@ class DeploymentAlarms(Construct):
     def _add(
         self, name: str, metric: cloudwatch.IMetric, threshold: float, description: str
     ) -> None:
-        self._made.append(
+        self._alarms.append(
             cloudwatch.Alarm(
                 self,
                 "".join(word.title() for word in name.split("-")),
                 alarm_name=f"{self._configuration.service.name}-{name}",
-                alarm_description=f"{description} {_STOPS}",
+                alarm_description=f"{description} {_ROLLBACK_ADVICE}",
                 metric=metric,
                 threshold=threshold,
                 evaluation_periods=self._configuration.alarms.evaluation_periods,
@@ -233,29 +243,36 @@ class DeploymentAlarms(Construct):
 
 
 class OperatingAlarms(Construct):
-    """The alarms for the operator: an execution has failed, an event was lost, or the guard has
-    a gap. They work even if our functions cannot run, and always publish to the topic. None of
-    them stops a deployment. ``cleans_up``: the function that acts after a failed execution."""
+    """The alarms for the operator: an execution failed, an event was lost, or the quorum is lost or
+    unprotected.
+
+    They work even if our functions can't run, always publish to the topic, and never stop a
+    deployment. ``cleanup_function`` names the function that cleans up after a failed execution, for
+    use in an alarm's description.
+    """
 
     def __init__(
         self,
         scope: Construct,
         names: Names,
         arns: Arns,
-        queue: sqs.IQueue,
+        dead_letters: sqs.IQueue,
         topic: sns.ITopic,
         *,
         cleans_up: str = "the watchdog function",
     ) -> None:
         super().__init__(scope, "OperatingAlarms")
         self._topic = topic
-        machines = (("Deploy", names.deploy, _DEPLOY), ("Handover", names.handover, _HANDOVER))
-        for construct, machine, next_ in machines:
-            for metric, (word, said) in _ENDS.items():
+        machines = (
+            ("Deploy", names.deploy, _DEPLOY_ADVICE),
+            ("Handover", names.handover, _HANDOVER_ADVICE),
+        )
+        for construct_id, machine, advice in machines:
+            for metric, (suffix, outcome) in _FAILURE_METRICS.items():
                 self._add(
-                    f"{construct}{word.title()}",
-                    f"{machine}-{word}",
-                    f"An execution of {machine} {said}. {next_}",
+                    f"{construct_id}{suffix.title()}",
+                    f"{machine}-{suffix}",
+                    f"An execution of {machine} {outcome}. {advice}",
                     cloudwatch.Metric(
                         namespace="AWS/States",
                         metric_name=metric,
@@ -271,7 +288,7 @@ class OperatingAlarms(Construct):
             "queue for 14 days. To read it, run: aws sqs receive-message --queue-url $(aws sqs "
             f"get-queue-url --queue-name {names.undelivered} --query QueueUrl --output text). If "
             f"{cleans_up} failed, check `quorumshift status` for leftover locks or voters.",
-            queue.metric_approximate_number_of_messages_visible(
+            dead_letters.metric_approximate_number_of_messages_visible(
                 statistic="Maximum", period=Duration.minutes(1)
             ),
         )
@@ -294,36 +311,38 @@ class OperatingAlarms(Construct):
             ),
             cloudwatch.TreatMissingData.MISSING,
         )
-        # Not BREACHING, which would fire in each new stack. An alarm begins without data, and acts
-        # only when its state changes.
+        # Treating missing data as BREACHING would fire in every new stack. This action doesn't,
+        # because an alarm starts in INSUFFICIENT_DATA and acts only when its state changes.
         unguarded.add_insufficient_data_action(actions.SnsAction(topic))
         unguarded.add_ok_action(actions.SnsAction(topic))  # resolves the pager's incident
         self._unguarded = unguarded
 
     def send_all_clears(self) -> None:
-        """Have each alarm publish its return to OK too."""
+        """Make each alarm also notify the topic when it returns to OK. ``Unguarded`` already
+        does."""
         for alarm in self.node.children:
             if isinstance(alarm, cloudwatch.Alarm) and alarm is not self._unguarded:
                 alarm.add_ok_action(actions.SnsAction(self._topic))
 
     def _add(
         self,
-        construct: str,
+        construct_id: str,
         name: str,
-        said: str,
+        description: str,
         metric: cloudwatch.Metric,
-        missing: cloudwatch.TreatMissingData = cloudwatch.TreatMissingData.NOT_BREACHING,
+        missing_data: cloudwatch.TreatMissingData = cloudwatch.TreatMissingData.NOT_BREACHING,
     ) -> cloudwatch.Alarm:
+        """Add an alarm that notifies the topic as soon as ``metric`` is above zero."""
         alarm = cloudwatch.Alarm(
             self,
-            construct,
+            construct_id,
             alarm_name=name,
-            alarm_description=said,
+            alarm_description=description,
             metric=metric,
             threshold=0,
             evaluation_periods=1,
             comparison_operator=cloudwatch.ComparisonOperator.GREATER_THAN_THRESHOLD,
-            treat_missing_data=missing,
+            treat_missing_data=missing_data,
         )
         alarm.add_alarm_action(actions.SnsAction(self._topic))
         return alarm
@@ -338,59 +357,65 @@ class Dashboard(Construct):
     ) -> None:
         super().__init__(scope, "Dashboard")
         self._names, self._arns = names, arns
-        words = self._words(has_hooks=traffic is not None)
-        executions = _graph("Deployment executions", self._executions())
-        tolerance = _graph(
+        header = self._words(has_hooks=traffic is not None)
+        executions = _build_graph("Deployment executions", self._executions())
+        tolerance = _build_graph(
             "Failure tolerance (nodes)",
-            [self._polled(polled.TOLERANCE, "Minimum", Duration.seconds(EVERY_SECONDS))],
+            [self._polled(poll.TOLERANCE, "Minimum", Duration.seconds(EVERY_SECONDS))],
         )
-        beside = self._traffic_graphs(traffic) if traffic else [tolerance]
+        engine_graphs = self._traffic_graphs(traffic) if traffic else [tolerance]
         cloudwatch.Dashboard(
             self,
             "Page",
             dashboard_name=names.dashboard(Aws.REGION),
             widgets=[
-                [cloudwatch.TextWidget(markdown=words, width=24, height=3)],
-                [executions, *beside],  # three graphs fill a row
+                [cloudwatch.TextWidget(markdown=header, width=24, height=3)],
+                [executions, *engine_graphs],  # three graphs fill a row
                 [
-                    _graph("Raft voters", [self._polled(polled.VOTERS, "Minimum")]),
-                    _graph("Leader changes", [self._polled(polled.LEADER_CHANGES, "Sum")]),
-                    _graph("Replication lag (log entries)", [self._polled(polled.LAG, "Maximum")]),
+                    _build_graph("Raft voters", [self._polled(poll.VOTERS, "Minimum")]),
+                    _build_graph("Leader changes", [self._polled(poll.LEADER_CHANGES, "Sum")]),
+                    _build_graph(
+                        "Replication lag (log entries)", [self._polled(poll.LAG, "Maximum")]
+                    ),
                 ],
             ],
         )
 
     def _traffic_graphs(self, traffic: TrafficResources) -> list[cloudwatch.IWidget]:
-        colours = {"blue": traffic.blue, "green": traffic.green}
+        groups = {"blue": traffic.blue, "green": traffic.green}
 
-        def of_both(metric: str, statistic: str) -> list[cloudwatch.IMetric]:
+        def build_metrics(metric: str, statistic: str) -> list[cloudwatch.IMetric]:
             return [
-                target_metric(traffic, group, metric, statistic, _PERIOD, label=colour)
-                for colour, group in colours.items()
+                target_metric(traffic, group, metric, statistic, _GRAPH_PERIOD, label=colour)
+                for colour, group in groups.items()
             ]
 
-        green = self._polled(polled.GREEN_TRAFFIC, "Maximum")
+        green_share = self._polled(poll.GREEN_TRAFFIC, "Maximum")
         return [
-            _graph("Traffic to green tasks (%)", [green]),
-            _graph("5xx responses", of_both("HTTPCode_Target_5XX_Count", "Sum")),
-            _graph("Requests", of_both("RequestCount", "Sum")),
-            _graph("Response time (seconds)", of_both("TargetResponseTime", "Average")),
-            _graph("Healthy hosts", of_both("HealthyHostCount", "Minimum")),
+            _build_graph("Traffic to green tasks (%)", [green_share]),
+            _build_graph("5xx responses", build_metrics("HTTPCode_Target_5XX_Count", "Sum")),
+            _build_graph("Requests", build_metrics("RequestCount", "Sum")),
+            _build_graph("Response time (seconds)", build_metrics("TargetResponseTime", "Average")),
+            _build_graph("Healthy hosts", build_metrics("HealthyHostCount", "Minimum")),
         ]
 
     def _words(self, *, has_hooks: bool) -> str:
-        """Write the dashboard's text. Its links stay in CloudWatch, so any partition works."""
-        group = quote(evidence_group(self._names.store), safe="").replace("%", "$25")
-        machines = f"State machine: `{self._names.deploy}`. [Evidence log]"
+        """Return the Markdown above the graphs: useful commands, and links to the log and alarms.
+
+        The links are relative to the CloudWatch console, so they work in any AWS partition.
+        """
+        # The console's URL fragments write the % of an escape as $25.
+        encoded_group = quote(evidence_group(self._names.store), safe="").replace("%", "$25")
+        machines_and_link_label = f"State machine: `{self._names.deploy}`. [Evidence log]"
         if has_hooks:
-            both = f"`{self._names.deploy}`, `{self._names.handover}`"
-            machines = f"State machines: {both}. [Hook results]"
+            machine_names = f"`{self._names.deploy}`, `{self._names.handover}`"
+            machines_and_link_label = f"State machines: {machine_names}. [Hook results]"
         return (
             f"**{self._names.service}**: Show the current state with `quorumshift status`. Follow "
             "a deployment with `quorumshift watch`, or cancel it and roll back with `quorumshift "
             "stop`. Return to the previous revision with `quorumshift rollback`. Preview a "
             "deployment's steps with `quorumshift plan`. "
-            f"{machines}(#logsV2:log-groups/log-group/{group}), "
+            f"{machines_and_link_label}(#logsV2:log-groups/log-group/{encoded_group}), "
             f"[alarms](#alarmsV2:?search={self._names.root})"
         )
 
@@ -399,26 +424,27 @@ class Dashboard(Construct):
         return [
             cloudwatch.Metric(
                 namespace="AWS/States",
-                metric_name=f"Executions{end}",
+                metric_name=f"Executions{status}",
                 dimensions_map={"StateMachineArn": machine},
                 statistic="Sum",
-                period=_PERIOD,
-                label=end.lower(),
+                period=_GRAPH_PERIOD,
+                label=status.lower(),
             )
-            for end in ("Started", "Succeeded", "Failed", "TimedOut", "Aborted")
+            for status in ("Started", "Succeeded", "Failed", "TimedOut", "Aborted")
         ]
 
     def _polled(
-        self, metric: str, statistic: str, period: Duration = _PERIOD
+        self, metric: str, statistic: str, period: Duration = _GRAPH_PERIOD
     ) -> cloudwatch.IMetric:
+        """Build one of the metrics that quorumshift's own functions publish for this service."""
         return cloudwatch.Metric(
-            namespace=polled.NAMESPACE,
+            namespace=poll.NAMESPACE,
             metric_name=metric,
-            dimensions_map={polled.DIMENSION: self._names.store},
+            dimensions_map={poll.DIMENSION: self._names.store},
             statistic=statistic,
             period=period,
         )
 
 
-def _graph(title: str, metrics: list[cloudwatch.IMetric]) -> cloudwatch.IWidget:
+def _build_graph(title: str, metrics: list[cloudwatch.IMetric]) -> cloudwatch.IWidget:
     return cloudwatch.GraphWidget(title=title, left=metrics, width=8)

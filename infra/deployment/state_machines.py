@@ -1,4 +1,8 @@
-"""Creates the state machines, and the role with which GitHub Actions starts them."""
+"""Creates the state machines, and the role with which GitHub Actions starts them.
+
+A definition refers to functions and queues with ``${Name}`` placeholders, which CloudFormation
+fills in from a mapping of substitutions.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +34,14 @@ _SEND_TOKEN = f"arn:{Aws.PARTITION}:states:::sqs:sendMessage.waitForTaskToken"
 ISSUER = "token.actions.githubusercontent.com"
 AUDIENCE = "sts.amazonaws.com"
 """The audience of the tokens that aws-actions/configure-aws-credentials requests."""
-_REGISTERS = ("ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole")
+_REGISTER_REVISION_ACTIONS = ("ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole")
 LONGEST_HOURS = 6
-"""The longest time of a GitHub job, so that a job can follow the longest deployment."""
+"""GitHub's time limit for a job, so that credentials last while a job follows a long deployment."""
 
 
 class StateMachines(Construct):
-    """``deploy``, ``handover`` and ``pings``. ``Arns`` knows their ARNs from their names."""
+    """The blue/green state machines ``deploy``, ``handover`` and ``pings``, each with its own role
+    and log group. Other constructs derive the ARNs from the names, using ``Arns``."""
 
     def __init__(
         self,
@@ -48,23 +53,41 @@ class StateMachines(Construct):
     ) -> None:
         super().__init__(scope, "Workflows")
         arns = {state: function.function_arn for state, function in functions.items()}
-        self._values = {**arns, "Waits": waits.queue_url, "SendToken": _SEND_TOKEN}
+        self._substitutions = {**arns, "Waits": waits.queue_url, "SendToken": _SEND_TOKEN}
         self._grants = {state: allow("lambda:InvokeFunction", arn) for state, arn in arns.items()}
         self._grants["Waits"] = allow("sqs:SendMessage", waits.queue_arn)
         self.deploy = self._machine("Deploy", names.deploy, definitions / "deploy.asl.json")
         self.handover = self._machine("Handover", names.handover, definitions / "handover.asl.json")
-        pinged = [name for name in PINGED if name in functions]
-        grant = allow("lambda:InvokeFunction", *(arns[name] for name in pinged))
-        role = _role(self, "Pings", f"State machine {names.pings}", [grant])
-        log_group = _logs(self, "Pings", names.pings)
-        _machine(self, "Pings", names.pings, _pings(pinged), arns, role, log_group)
+        pinged_functions = [name for name in PINGED if name in functions]
+        grant = allow("lambda:InvokeFunction", *(arns[name] for name in pinged_functions))
+        role = _create_role(self, "Pings", f"State machine {names.pings}", [grant])
+        log_group = _create_log_group(self, "Pings", names.pings)
+        _create_state_machine(
+            self,
+            "Pings",
+            names.pings,
+            _build_pings_definition(pinged_functions),
+            arns,
+            role,
+            log_group,
+        )
 
-    def _machine(self, construct: str, name: str, file: Path) -> sfn.StateMachine:
-        text = file.read_text(encoding="utf-8")
-        grants = [self._grants[key] for key in _placeholders(text) if key in self._grants]
-        role = _role(self, construct, f"State machine {name}", grants)
-        return _machine(
-            self, construct, name, text, self._values, role, _logs(self, construct, name)
+    def _machine(self, construct_id: str, name: str, file: Path) -> sfn.StateMachine:
+        """Create a state machine whose role may use only the functions and queue in its
+        definition."""
+        definition = file.read_text(encoding="utf-8")
+        grants = [
+            self._grants[key] for key in _list_placeholders(definition) if key in self._grants
+        ]
+        role = _create_role(self, construct_id, f"State machine {name}", grants)
+        return _create_state_machine(
+            self,
+            construct_id,
+            name,
+            definition,
+            self._substitutions,
+            role,
+            _create_log_group(self, construct_id, name),
         )
 
 
@@ -84,33 +107,46 @@ class GuardMachines(Construct):
     ) -> None:
         super().__init__(scope, "Workflows")
         names = arns.names
-        made = {name: function.function_arn for name, function in functions.items()}
-        # No request reaches a state whose function does not exist.
-        values = {name: arns.function(name) for name in STATES} | made
-        pinged = [name for name in PINGED if name in functions]
-        grant = allow("lambda:InvokeFunction", *(made[name] for name in pinged))
-        role = _role(self, "Shared", f"State machines for {names.root}", [grant])
-        log_group = _logs(self, "Shared", names.root)
-        files = (("Deploy", names.deploy, "guard"), ("Handover", names.handover, "repair"))
-        for construct, name, file in files:
-            text = (definitions / f"{file}.asl.json").read_text(encoding="utf-8")
-            _machine(self, construct, name, text, values, role, log_group)
-        _machine(self, "Pings", names.pings, _pings(pinged), values, role, log_group)
+        function_arns = {name: function.function_arn for name, function in functions.items()}
+        # Every placeholder needs a value, even if this guard lacks the function. Executions never
+        # reach the states of such a function.
+        substitutions = {name: arns.function(name) for name in STATES} | function_arns
+        pinged_functions = [name for name in PINGED if name in functions]
+        grant = allow("lambda:InvokeFunction", *(function_arns[name] for name in pinged_functions))
+        role = _create_role(self, "Shared", f"State machines for {names.root}", [grant])
+        log_group = _create_log_group(self, "Shared", names.root)
+        machines = (("Deploy", names.deploy, "guard"), ("Handover", names.handover, "repair"))
+        for construct_id, name, file_stem in machines:
+            definition = (definitions / f"{file_stem}.asl.json").read_text(encoding="utf-8")
+            _create_state_machine(
+                self, construct_id, name, definition, substitutions, role, log_group
+            )
+        _create_state_machine(
+            self,
+            "Pings",
+            names.pings,
+            _build_pings_definition(pinged_functions),
+            substitutions,
+            role,
+            log_group,
+        )
 
 
-def _pings(functions: Sequence[str]) -> str:
-    """A definition that pings one function after the other. A call that fails because the function
-    is inactive has woken it."""
+def _build_pings_definition(functions: Sequence[str]) -> str:
+    """Return the JSON of a state machine that pings each function in turn.
+
+    Errors are ignored: a call that fails because the function is inactive still reactivates it.
+    """
     states: dict[str, object] = {
         name: {
             "Type": "Task",
             "Resource": f"${{{name}}}",
             "Parameters": PING,
             "TimeoutSeconds": 60,
-            "Catch": [{"ErrorEquals": ["States.ALL"], "Next": following}],
-            "Next": following,
+            "Catch": [{"ErrorEquals": ["States.ALL"], "Next": next_state}],
+            "Next": next_state,
         }
-        for name, following in itertools.pairwise([*functions, "Pinged"])
+        for name, next_state in itertools.pairwise([*functions, "Pinged"])
     }
     return json.dumps(
         {
@@ -121,26 +157,28 @@ def _pings(functions: Sequence[str]) -> str:
     )
 
 
-def _placeholders(text: str) -> list[str]:
-    return sorted(set(_PLACEHOLDER.findall(text)))
+def _list_placeholders(definition: str) -> list[str]:
+    return sorted(set(_PLACEHOLDER.findall(definition)))
 
 
-def _machine(
+def _create_state_machine(
     scope: Construct,
-    construct: str,
+    construct_id: str,
     name: str,
-    text: str,
-    values: Mapping[str, str],
+    definition: str,
+    substitutions: Mapping[str, str],
     role: iam.IRole,
     log_group: logs.ILogGroup,
 ) -> sfn.StateMachine:
     return sfn.StateMachine(
         scope,
-        construct,
+        construct_id,
         state_machine_name=name,
         state_machine_type=sfn.StateMachineType.STANDARD,
-        definition_body=sfn.DefinitionBody.from_string(text),
-        definition_substitutions={key: values[key] for key in _placeholders(text)},
+        definition_body=sfn.DefinitionBody.from_string(definition),
+        definition_substitutions={
+            key: substitutions[key] for key in _list_placeholders(definition)
+        },
         role=role,
         tracing_enabled=True,
         logs=sfn.LogOptions(
@@ -152,28 +190,30 @@ def _machine(
     )
 
 
-def _logs(scope: Construct, construct: str, name: str) -> logs.ILogGroup:
+def _create_log_group(scope: Construct, construct_id: str, name: str) -> logs.ILogGroup:
     return logs.LogGroup(
         scope,
-        f"{construct}Logs",
+        f"{construct_id}Logs",
         # Log groups with this prefix need no resource policy of their own, and an account can have
-        # only ten of them.
+        # only ten such policies.
         log_group_name=f"/aws/vendedlogs/states/{name}",
         retention=logs.RetentionDays.ONE_MONTH,
         removal_policy=RemovalPolicy.DESTROY,
     )
 
 
-def _role(
-    scope: Construct, construct: str, description: str, grants: list[dict[str, Any]]
+def _create_role(
+    scope: Construct, construct_id: str, description: str, grants: list[dict[str, Any]]
 ) -> iam.IRole:
+    """Create a state machine's role, with ``grants`` and the permissions for logging and
+    tracing."""
     return exact_role(
         scope,
-        f"{construct}Role",
+        f"{construct_id}Role",
         service="states",
         source=anything_of(scope, "states"),
         description=description,
-        statements=[*grants, *(allow(one, "*") for one in (*LOG_DELIVERY, *SAMPLED_TRACING))],
+        statements=[*grants, *(allow(action, "*") for action in (*LOG_DELIVERY, *SAMPLED_TRACING))],
     )
 
 
@@ -199,7 +239,7 @@ class GitHubRole(Construct):
         provider = Stack.of(self).format_arn(
             service="iam", region="", resource="oidc-provider", resource_name=ISSUER
         )
-        registers = Grants(arns, task_roles).statements(_REGISTERS)
+        register_statements = Grants(arns, task_roles).statements(_REGISTER_REVISION_ACTIONS)
         role = role_of(
             self,
             "Role",
@@ -210,7 +250,10 @@ class GitHubRole(Construct):
                 provider,
                 {"StringEquals": {f"{ISSUER}:aud": AUDIENCE, f"{ISSUER}:sub": github.subject}},
             ),
-            [*_statements(arns, names), *(registers if github.register else ())],
+            [
+                *_list_github_statements(arns, names),
+                *(register_statements if github.register else ()),
+            ],
             description=f"Lets GitHub Actions start and monitor deployments of {names.service}",
             role_name=names.github_role(Stack.of(self).region),
             longest=Duration.hours(LONGEST_HOURS),
@@ -219,11 +262,12 @@ class GitHubRole(Construct):
         CfnOutput(self, "RoleArn", value=role.role_arn).override_logical_id("GitHubRole")
 
 
-def _statements(arns: Arns, names: Names) -> list[dict[str, object]]:
+def _list_github_statements(arns: Arns, names: Names) -> list[dict[str, object]]:
+    """Return the IAM statements that let a GitHub job start a deployment and follow it."""
     executions = arns.executions(names.deploy)
     return [
         allow("states:StartExecution", arns.state_machine(names.deploy)),
-        # Not for the action itself, but for an earlier step that checks whether a deployment runs.
+        # For an earlier job step that checks for a running deployment. Our action doesn't need it.
         allow("states:ListExecutions", arns.state_machine(names.deploy)),
         allow("states:DescribeExecution", executions),
         allow("states:GetExecutionHistory", executions, arns.executions(names.handover)),

@@ -1,4 +1,7 @@
-"""Creates the evidence log, the tables, and the bucket for snapshots."""
+"""Creates the evidence log, the DynamoDB tables, and the bucket for snapshots.
+
+``accept`` suppresses a cdk-nag rule: DDB3 requires point-in-time recovery, and S1 access logs.
+"""
 
 from __future__ import annotations
 
@@ -16,28 +19,36 @@ from quorumshift.names import PLACE, STORED, Names
 
 
 def evidence_log(scope: Construct, configuration: Configuration, *, adopted: bool) -> logs.LogGroup:
-    """Create the log of the hooks' results and of the deployments' records."""
-    kept = configuration.environment.is_kept
+    """Create the log group for hook results and deployment records.
+
+    ``adopted`` means that the ECS service or deployment group is managed outside this stack.
+    """
+    retain = configuration.environment.is_kept
     return logs.LogGroup(
         scope,
         # If somebody adopts the service or the deployment group that this very stack has created,
-        # CloudFormation would delete it. With another id it first has to create this log group,
-        # finds the name taken, and rolls back before it removes anything.
+        # CloudFormation would delete it. The different ID makes CloudFormation create this log
+        # group first, find the name taken, and roll back before it removes anything.
         "EvidenceOfAnAdoptedService" if adopted else "Evidence",
         log_group_name=evidence_group(configuration.names.store),
         retention=logs.RetentionDays.THREE_MONTHS,  # as long as CodeDeploy keeps a deployment
-        # Not if the stack is rolled back while it is made: the next try needs the name.
-        removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE if kept else RemovalPolicy.DESTROY,
+        # Never retained if the stack's creation fails, because the next attempt needs the name.
+        removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE
+        if retain
+        else RemovalPolicy.DESTROY,
     )
 
 
 class BootstrapTable(Construct):
-    """The table that records the bootstrap. It is deleted with its stack, so a new service of the
-    same name is bootstrapped. If the service stays, the next stack records its cluster."""
+    """The table that records the bootstrap, in which quorumshift forms the initial cluster.
+
+    The table is deleted with its stack, so that a new service with the same name is bootstrapped
+    again. If the service outlives the stack, the next stack records the existing cluster.
+    """
 
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Bootstrap")
-        table = _table(self, bootstrap_table(names.store))
+        table = _create_table(self, bootstrap_table(names.store))
         accept(table, "DDB3", "restoring an older bootstrap record would be unsafe")
 
 
@@ -46,18 +57,21 @@ class OwnerTable(Construct):
 
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Owner")
-        table = _table(self, owner_table(names.store))
+        table = _create_table(self, owner_table(names.store))
         accept(table, "DDB3", "the record matters only while its execution is running")
 
 
 class GuardTable(Construct):
-    """The table with all that a guard remembers. It is deleted with its stack: the next guard
-    begins with what runs then. Its metadata has the configuration, because CloudFormation does not
-    update a stack for the metadata of its template."""
+    """The table with a guard's state. It's deleted with its stack, so the next guard starts from
+    whatever is running then.
+
+    The resource's metadata stores the configuration and the stack's path in the CDK app. The
+    template's own metadata wouldn't work, because changing it doesn't trigger a stack update.
+    """
 
     def __init__(self, scope: Construct, configuration: Configuration) -> None:
         super().__init__(scope, "State")
-        table = _table(self, guard_table(configuration.names.store))
+        table = _create_table(self, guard_table(configuration.names.store))
         table.add_metadata(STORED, as_stored(configuration))
         table.add_metadata(PLACE, scope.node.path)
         accept(
@@ -67,35 +81,41 @@ class GuardTable(Construct):
         )
 
 
-def _table(scope: Construct, name: str) -> dynamodb.CfnTable:
-    kind = dynamodb.CfnTable
-    return kind(
+def _create_table(scope: Construct, name: str) -> dynamodb.CfnTable:
+    table_class = dynamodb.CfnTable
+    return table_class(
         scope,
         "Table",
         table_name=name,
         billing_mode="PAY_PER_REQUEST",
-        key_schema=[kind.KeySchemaProperty(attribute_name="id", key_type="HASH")],
+        key_schema=[table_class.KeySchemaProperty(attribute_name="id", key_type="HASH")],
         attribute_definitions=[
-            kind.AttributeDefinitionProperty(attribute_name="id", attribute_type="S")
+            table_class.AttributeDefinitionProperty(attribute_name="id", attribute_type="S")
         ],
     )
 
 
 class SnapshotBucket(Construct):
-    """The bucket for the snapshot before each deployment, which is kept for ``days``. It stays
-    when its stack is deleted. So CloudFormation generates its name, and the next stack can have
-    a new one. ``daily``: S3 leaves the daily snapshots to the function that saves them."""
+    """The bucket for pre-deployment snapshots, which expire after ``days``.
+
+    The bucket outlives its stack, so it has a generated name that won't conflict with the next
+    stack's bucket. With ``daily``, it also holds daily snapshots. S3 doesn't expire those, because
+    the function that saves them deletes them.
+    """
 
     def __init__(self, scope: Construct, days: int, *, daily: bool = False) -> None:
         super().__init__(scope, "SnapshotBucket")
-        kept, unfinished = Duration.days(days), Duration.days(1)
+        retention, upload_timeout = Duration.days(days), Duration.days(1)
         rules = [
-            s3.LifecycleRule(expiration=kept, abort_incomplete_multipart_upload_after=unfinished)
+            s3.LifecycleRule(
+                expiration=retention, abort_incomplete_multipart_upload_after=upload_timeout
+            )
         ]
-        if daily:  # a rule cannot leave a folder out, but every other name begins with its year
+        if daily:
+            # A rule can't exclude the daily folder, but all other keys start with a year (2xxx).
             rules = [
-                s3.LifecycleRule(prefix="2", expiration=kept),
-                s3.LifecycleRule(abort_incomplete_multipart_upload_after=unfinished),
+                s3.LifecycleRule(prefix="2", expiration=retention),
+                s3.LifecycleRule(abort_incomplete_multipart_upload_after=upload_timeout),
             ]
         bucket = s3.Bucket(
             self,

@@ -23,16 +23,26 @@ from quorumshift.names import HOOKS
 from quorumshift.states import CREATE_DEPLOYMENT
 
 _READ_RULES = "elasticloadbalancing:DescribeRules"
-_CHECK_SHIFT = (_READ_RULES, "elasticloadbalancing:DescribeTargetHealth", "ecs:DescribeServices")
+_CHECK_TRAFFIC_SHIFT = (
+    _READ_RULES,
+    "elasticloadbalancing:DescribeTargetHealth",
+    "ecs:DescribeServices",
+)
 
 
 class Resources(BlueGreenResources):
+    """CodeDeploy's part of the deployment stack."""
+
     def create(self) -> Sequence[Construct]:
+        """Create the application and deployment group, unless the configuration adopts existing
+        ones."""
         return () if self.configuration.adopt.deployment_group else [DeploymentGroup(self)]
 
     def statements(self) -> Mapping[str, dict[str, Any]]:
+        """Map each CodeDeploy action to an IAM statement that limits it to this service's
+        resources."""
         arns = self.arns
-        group = _group_arn(arns)
+        group = _format_group_arn(arns)
         application = arns.of("codedeploy", "application", arns.names.application, ":")
         resources = {
             "codedeploy:BatchGetDeployments": group,
@@ -49,21 +59,27 @@ class Resources(BlueGreenResources):
         return {action: allow(action, arn) for action, arn in resources.items()}
 
     def extra_actions(self) -> Mapping[str, tuple[str, ...]]:
-        extra: dict[str, tuple[str, ...]] = {}
+        """Map Lambda functions to the additional IAM actions that they need for an adopted
+        deployment group or listener."""
+        actions: dict[str, tuple[str, ...]] = {}
         if self.configuration.adopt.deployment_group:  # each deployment keeps the group's alarms
-            extra[CREATE_DEPLOYMENT] = ("codedeploy:GetDeploymentGroup",)
-        if self.configuration.layout.rule_groups:
-            readers = [spec.name for spec in SPECS if Need.READ_ROUTES in spec.actions]
+            actions[CREATE_DEPLOYMENT] = ("codedeploy:GetDeploymentGroup",)
+        if self.configuration.layout.rule_groups:  # an adopted listener may route by rules
+            rule_readers = [spec.name for spec in SPECS if Need.READ_ROUTES in spec.actions]
             if self.configuration.compares_metrics:
-                readers += COMPARE_METRICS
-            extra |= dict.fromkeys(readers, (_READ_RULES,))
-            # Both run outside the VPC, so they need no route from it to the load balancer's API.
-            extra |= dict.fromkeys((HANDOVER_STAGE, "Plan"), _CHECK_SHIFT)
-        return extra
+                rule_readers += COMPARE_METRICS
+            actions |= dict.fromkeys(rule_readers, (_READ_RULES,))
+            # These two functions check the traffic shift. They run outside the VPC, so the VPC
+            # needs no route to the load balancer's API.
+            actions |= dict.fromkeys((HANDOVER_STAGE, "Plan"), _CHECK_TRAFFIC_SHIFT)
+        return actions
 
     def progress_events(self) -> Mapping[str, events.EventPattern]:
-        """CodeDeploy sends no event when a hook completes. So Lambda reports the hooks
-        (``infra/deployment/functions.py``), and Step Functions the handover."""
+        """Return the patterns of the events that trigger an immediate poll, keyed by subject.
+
+        CodeDeploy sends no event when a hook completes, so Lambda reports the end of a hook
+        (``infra/deployment/functions.py``), and Step Functions reports the end of the handover.
+        """
         names = self.arns.names
         return {
             "deployment": events.EventPattern(
@@ -104,14 +120,14 @@ class DeploymentGroup(Construct):
                 group.ECSServiceProperty(cluster_name=names.cluster, service_name=of.service.name)
             ],
             load_balancer_info=group.LoadBalancerInfoProperty(
-                target_group_pair_info_list=[_pair(traffic)]
+                target_group_pair_info_list=[_build_target_group_pair(traffic)]
             ),
-            blue_green_deployment_configuration=_blue_green(
+            blue_green_deployment_configuration=_build_blue_green_settings(
                 configuration.deployment.termination_wait_minutes
             ),
             alarm_configuration=group.AlarmConfigurationProperty(
                 enabled=True,
-                alarms=[group.AlarmProperty(name=each) for each in of.alarms],
+                alarms=[group.AlarmProperty(name=alarm) for alarm in of.alarms],
             ),
             auto_rollback_configuration=group.AutoRollbackConfigurationProperty(
                 enabled=True,
@@ -122,7 +138,8 @@ class DeploymentGroup(Construct):
     def _role(
         self, arns: Arns, traffic: TrafficResources, task_roles: Iterable[str], adopt: Adopt
     ) -> iam.IRole:
-        """The same actions as in AWSCodeDeployRoleForECS, but only on our own resources."""
+        """Create CodeDeploy's service role: AWSCodeDeployRoleForECS, limited to our own
+        resources."""
         names = arns.names
         statements = [
             allow("ecs:DescribeServices", arns.service()),
@@ -150,29 +167,32 @@ class DeploymentGroup(Construct):
             self,
             "Role",
             service="codedeploy",
-            source=_group_arn(arns),
+            source=_format_group_arn(arns),
             description="Lets CodeDeploy use the service's task sets, listeners, alarms and hooks",
             statements=statements,
         )
 
 
-def _group_arn(arns: Arns) -> str:
+def _format_group_arn(arns: Arns) -> str:
     name = f"{arns.names.application}/{arns.names.deployment_group}"
     return arns.of("codedeploy", "deploymentgroup", name, ":")
 
 
-def _pair(traffic: TrafficResources) -> codedeploy.CfnDeploymentGroup.TargetGroupPairInfoProperty:
+def _build_target_group_pair(
+    traffic: TrafficResources,
+) -> codedeploy.CfnDeploymentGroup.TargetGroupPairInfoProperty:
     group = codedeploy.CfnDeploymentGroup
     return group.TargetGroupPairInfoProperty(
         target_groups=[
-            group.TargetGroupInfoProperty(name=each.name) for each in (traffic.blue, traffic.green)
+            group.TargetGroupInfoProperty(name=target_group.name)
+            for target_group in (traffic.blue, traffic.green)
         ],
         prod_traffic_route=group.TrafficRouteProperty(listener_arns=[traffic.production_listener]),
         test_traffic_route=group.TrafficRouteProperty(listener_arns=[traffic.test_listener]),
     )
 
 
-def _blue_green(
+def _build_blue_green_settings(
     minutes: int,
 ) -> codedeploy.CfnDeploymentGroup.BlueGreenDeploymentConfigurationProperty:
     """Build the blue/green settings: blue stops ``minutes`` after the traffic has moved."""

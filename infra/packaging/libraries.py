@@ -2,7 +2,7 @@
 
 The libraries in ``libraries.txt`` are installed for Lambda's Python and processor, on any machine,
 and checked against their hashes. Nothing is compiled, and the same list gives the same files.
-``libraries.txt`` follows ``uv.lock``, because a wheel does not contain the lock.
+``libraries.txt`` is exported from ``uv.lock``, because our wheel doesn't contain the lock file.
 
 etcd's JSON gateway needs no library. h2, protobuf and pg8000 are much smaller than grpcio or
 psycopg.
@@ -22,16 +22,16 @@ from quorumshift.config import Configuration
 from quorumshift.registry import SERVERS, server_kind
 
 WANTED = Path(__file__).with_name("libraries.txt")
-"""The dependency group ``functions``, as ``uv export`` writes it."""
+"""The ``functions`` dependency group, as ``uv export`` writes it."""
 PYTHON = "3.12"
 PLATFORMS = {"arm64": "aarch64-manylinux2014", "x86_64": "x86_64-manylinux2014"}
 """Lambda's name of the processor → the platform in the names of wheels."""
 SECONDS = 300
 # Files that no function needs: caches, types, sources of compiled modules, tests.
-_LEFT_OUT = {"__pycache__", ".lock", "_testcapi"}
-_SUFFIXES = {".pyi", ".typed", ".pyx", ".pxd", ".c", ".h", ".proto"}
+_EXCLUDED_NAMES = {"__pycache__", ".lock", "_testcapi"}
+_EXCLUDED_SUFFIXES = {".pyi", ".typed", ".pyx", ".pxd", ".c", ".h", ".proto"}
 _METADATA = "METADATA"
-_MODE = 0o644
+_FILE_MODE = 0o644
 
 
 class CannotBuild(Exception):
@@ -46,51 +46,61 @@ def needs_libraries(configuration: Configuration) -> bool:
 
 def find_unused(configuration: Configuration) -> tuple[str, ...]:
     """Return the libraries that are packaged only for other servers."""
-    others = (server_kind(name) for name in SERVERS if name != configuration.raft.dialect)
-    return tuple(library for kind in others for library in kind.own_libraries)
+    other_servers = (server_kind(name) for name in SERVERS if name != configuration.raft.dialect)
+    return tuple(library for kind in other_servers for library in kind.own_libraries)
 
 
 def build(
     root: Path, target: Path, architecture: str = "arm64", without: Collection[str] = ()
 ) -> Path:
-    """Install the libraries of :data:`WANTED` into ``target``, which must not exist, and return it.
+    """Install the layer's libraries into the folder ``target``, which must not exist, and return
+    it.
 
-    ``root``: a folder that may contain uv. ``architecture``: one of ``PLATFORMS``. ``without``:
-    the libraries to leave out.
+    uv is looked for under the project's ``root``. ``architecture`` is a key of ``PLATFORMS``, and
+    ``without`` names the libraries to leave out.
 
-    Needs uv, and the package registry if something is not in uv's cache. Raises
-    :class:`CannotBuild`.
+    Needs the package registry for anything that isn't in uv's cache. Raises :class:`CannotBuild`.
     """
-    uv = _uv(root)
+    uv = _find_uv(root)
     with tempfile.TemporaryDirectory(prefix="quorumshift-libraries-") as folder:
-        work = Path(folder)
-        installed = work / "installed"
-        install = ("pip", "install", "--target", str(installed), "--link-mode", "copy")
-        lambdas = ("--python-version", PYTHON, "--python-platform", PLATFORMS[architecture])
-        exactly = ("--only-binary", ":all:", "--no-deps", "--require-hashes")
-        wanted = _write_requirements(work / WANTED.name, without) if without else WANTED
-        given = ("--python", sys.executable, "--requirements", str(wanted))  # PATH may have none
-        _run(uv, *install, *lambdas, *exactly, *given, folder=work)
-        for file in _kept(installed):
-            copy = target / "python" / file
-            copy.parent.mkdir(parents=True, exist_ok=True)
-            copy.write_bytes(_content(installed / file))
-            copy.chmod(_MODE)
+        work_folder = Path(folder)
+        install_folder = work_folder / "installed"
+        install = ("pip", "install", "--target", str(install_folder), "--link-mode", "copy")
+        platform_options = (
+            "--python-version",
+            PYTHON,
+            "--python-platform",
+            PLATFORMS[architecture],
+        )
+        pinning_options = ("--only-binary", ":all:", "--no-deps", "--require-hashes")
+        requirements = (
+            _write_requirements(work_folder / WANTED.name, without) if without else WANTED
+        )
+        # Name the interpreter, because the PATH may not have a Python.
+        inputs = ("--python", sys.executable, "--requirements", str(requirements))
+        _run(uv, *install, *platform_options, *pinning_options, *inputs, folder=work_folder)
+        for file in _list_needed_files(install_folder):
+            destination = target / "python" / file
+            destination.parent.mkdir(parents=True, exist_ok=True)
+            destination.write_bytes(_content(install_folder / file))
+            destination.chmod(_FILE_MODE)
     return target
 
 
 def _write_requirements(file: Path, without: Collection[str]) -> Path:
+    """Copy ``libraries.txt`` to ``file``, except for the libraries in ``without``. An entry starts
+    at an unindented line, and includes the hashes below it."""
     entries = re.split(r"(?m)^(?=\S)", WANTED.read_text(encoding="utf-8"))
-    kept = (entry for entry in entries if entry.partition("==")[0] not in without)
-    file.write_text("".join(kept), encoding="utf-8")
+    needed_entries = (entry for entry in entries if entry.partition("==")[0] not in without)
+    file.write_text("".join(needed_entries), encoding="utf-8")
     return file
 
 
-def _kept(installed: Path) -> Iterator[Path]:
-    for file in sorted(installed.rglob("*")):
-        name = file.relative_to(installed)
-        if file.is_file() and not _left_out(name):
-            yield name
+def _list_needed_files(install_folder: Path) -> Iterator[Path]:
+    for file in sorted(install_folder.rglob("*")):
+        relative_path = file.relative_to(install_folder)
+        if file.is_file() and not _is_excluded(relative_path):
+            yield relative_path
 
 
 def _content(file: Path) -> bytes:
@@ -100,33 +110,36 @@ def _content(file: Path) -> bytes:
     return content.partition(b"\n\n")[0] + b"\n" if file.name == _METADATA else content
 
 
-def _left_out(name: Path) -> bool:
-    top, stem = name.parts[0], name.name.partition(".")[0]
+def _is_excluded(path: Path) -> bool:
+    """Whether the functions can run without this file. ``path`` is relative to the install
+    folder."""
+    top_folder, stem = path.parts[0], path.name.partition(".")[0]
     return (
-        top == "bin"
-        or (top.endswith(".dist-info") and name.name != _METADATA)
-        or name.suffix in _SUFFIXES
-        or bool(_LEFT_OUT & {*name.parts, stem})
+        top_folder == "bin"
+        or (top_folder.endswith(".dist-info") and path.name != _METADATA)
+        or path.suffix in _EXCLUDED_SUFFIXES
+        or bool(_EXCLUDED_NAMES & {*path.parts, stem})
     )
 
 
-def _uv(root: Path) -> str:
-    """Find uv: ``scripts/setup.sh`` puts it into ``.tools``, the group ``dev`` beside Python."""
+def _find_uv(root: Path) -> str:
+    """Find uv in ``.tools`` (from ``scripts/setup.sh``), next to Python (from the ``dev``
+    dependency group), or on the PATH."""
     name = "uv.exe" if sys.platform == "win32" else "uv"
-    places = (root / ".tools" / name, Path(sys.executable).with_name(name))
-    found = next((str(place) for place in places if place.exists()), None) or shutil.which("uv")
-    if found is None:
+    candidates = (root / ".tools" / name, Path(sys.executable).with_name(name))
+    uv = next((str(path) for path in candidates if path.exists()), None) or shutil.which("uv")
+    if uv is None:
         raise CannotBuild(
             "cannot install the Lambda functions' libraries because uv was not found. Run `make "
             "synth`, which downloads uv, or use --libraries to pass a folder that contains the "
             "libraries"
         )
-    return found
+    return uv
 
 
 def _run(*command: str, folder: Path) -> None:
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             command,
             cwd=folder,
             capture_output=True,
@@ -140,7 +153,7 @@ def _run(*command: str, folder: Path) -> None:
             f"`{' '.join(command[:3])}` timed out after {SECONDS} s. Check that the package "
             "registry is reachable, or use --libraries to pass a folder of preinstalled libraries"
         ) from None
-    if done.returncode:
+    if process.returncode:
         raise CannotBuild(
-            f"`{' '.join(command[:3])}` exited with status {done.returncode}: {done.stderr.strip()}"
+            f"`{' '.join(command[:3])}` exited with status {process.returncode}: {process.stderr.strip()}"
         )

@@ -36,9 +36,9 @@ class Artifacts:
 
 
 def package(root: Path, target: Path, certificates: str = "") -> Path:
-    """Write the functions' zip to the file ``target`` and return it.
+    """Write the functions' zip to the file ``target``, and return that path.
 
-    ``certificates``: the file that functions need to connect to the database.
+    ``certificates`` is the path of the database's CA certificates, if the zip must include them.
     """
     files: dict[str, Path | bytes] = {**bundle.function_sources(root)}
     if certificates:
@@ -63,6 +63,6 @@ def write_zip(
 
 def zip_folder(folder: Path, target: Path, compression: int = zipfile.ZIP_DEFLATED) -> Path:
     """Write all files under ``folder`` to a zip, as :func:`write_zip` does."""
-    found: Iterable[Path] = (file for file in folder.rglob("*") if file.is_file())
-    names = {file.relative_to(folder).as_posix(): file for file in found}
-    return write_zip(target, names, compression)
+    files: Iterable[Path] = (file for file in folder.rglob("*") if file.is_file())
+    files_by_name = {file.relative_to(folder).as_posix(): file for file in files}
+    return write_zip(target, files_by_name, compression)

@@ -18,13 +18,13 @@ class Needs:
     """The resources or conditions that the actions apply to."""
 
     def each(self) -> list[str]:
-        """The actions, each with its prefix."""
-        found, service = [], ""
+        """Return the actions, each with its service prefix, such as ``ecs:ListTasks``."""
+        actions, service = [], ""
         for word in self.actions.split():
             prefix, _, action = word.rpartition(":")
             service = prefix or service
-            found.append(f"{service}:{action}")
-        return found
+            actions.append(f"{service}:{action}")
+        return actions
 
 
 COMMANDS: Mapping[tuple[str, ...], Needs] = {
@@ -186,7 +186,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "IAM lists no resource type for it.",
     ),
 }
-"""Commands → what they need with CodeDeploy."""
+"""The permissions that each group of commands needs with the ``codedeploy`` engine."""
 
 BY_ECS = Needs(
     "ecs:DescribeServices ListServiceDeployments DescribeServiceDeployments StopServiceDeployment "

@@ -26,8 +26,12 @@ _ACTIONS = (
 
 
 class KeepRevision(Construct):
-    """A custom resource that CloudFormation updates before every update of ``service``. See
-    ``quorumshift/adapters/aws/keep_revision.py``."""
+    """A custom resource that re-registers the serving revision before every update of ``service``.
+
+    The template names only the task definition's family, so an update would otherwise deploy
+    whichever revision is the latest. The resource repeats the service's properties so that it's
+    updated whenever the service is. Its code is ``quorumshift/adapters/aws/keep_revision.py``.
+    """
 
     def __init__(
         self, scope: Construct, names: Names, service: ecs.CfnService, task_roles: Iterable[str]
@@ -35,8 +39,8 @@ class KeepRevision(Construct):
         super().__init__(scope, "KeepRevision")
         stack = Stack.of(self)
         properties = service._cfn_properties
-        described = json.dumps(stack.resolve(properties), sort_keys=True)
-        digest = hashlib.sha256(described.encode()).hexdigest()[:16]
+        properties_json = json.dumps(stack.resolve(properties), sort_keys=True)
+        digest = hashlib.sha256(properties_json.encode()).hexdigest()[:16]
         function = create_inline_function(
             self,
             names,

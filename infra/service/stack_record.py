@@ -10,8 +10,12 @@ from quorumshift.domain.request.provenance import RECORD_LABEL, name_record_fami
 
 
 def record_revision(scope: Construct, definition: ecs.TaskDefinition) -> None:
-    """Add the stack record. It mustn't be retained: when an update fails, CloudFormation
-    deregisters the new record, which makes the previous one the latest again."""
+    """Add the *stack record*: a task definition that never runs, and whose label tells commands
+    which revision the stack registered.
+
+    The record mustn't be retained. When an update fails, CloudFormation deregisters the new record,
+    which makes the previous record the latest again.
+    """
     container = ecs.CfnTaskDefinition.ContainerDefinitionProperty(
         name="record",
         image="never-runs.invalid/record",

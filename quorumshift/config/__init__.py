@@ -68,7 +68,8 @@ _MODULES = "configuration reading adopt checks deployment load_balancer raft ser
 
 
 def __getattr__(name: str) -> Any:
+    """Import the submodules in turn until one of them has the public ``name``."""
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    modules = (import_module(f"{__name__}.{each}") for each in _MODULES.split())
-    return next(getattr(each, name) for each in modules if hasattr(each, name))
+    modules = (import_module(f"{__name__}.{module_name}") for module_name in _MODULES.split())
+    return next(getattr(module, name) for module in modules if hasattr(module, name))

@@ -1,6 +1,6 @@
-"""Declares and checks ``[adopt]``: resources that exist already, and are not created.
+"""Declares and checks ``[adopt]``: existing resources that the stacks use instead of creating.
 
-Without these rules AWS would report a missing resource in the middle of the first deployment.
+Without these checks, AWS would report a missing resource in the middle of the first deployment.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import ConfigSource
 
-_NEEDS = {
+_REQUIRED_KEYS = {
     "vpc_ranges": ("vpc",),
     "private_subnets": ("vpc",),
     "public_subnets": ("vpc",),
@@ -49,46 +49,53 @@ _NEEDS = {
     "execution_role": ("service",),
 }
 """Key → the keys that it requires. These may require others."""
-_NEEDS_BY_RULE = {**_NEEDS, "production_listener": ("load_balancer",)}
-"""The same if the engine adds a rule of its own to the listener."""
-_NEEDS_WITHOUT_TRAFFIC = {
-    **_NEEDS,
+_REQUIRED_KEYS_WITH_RULE = {**_REQUIRED_KEYS, "production_listener": ("load_balancer",)}
+"""The requirements if the engine adds a rule of its own to the listener."""
+_REQUIRED_KEYS_WITHOUT_BALANCER = {
+    **_REQUIRED_KEYS,
     "service": ("cluster", "tasks_security_group"),
 }
-"""The same if the engine needs no load balancer. Tasks on EC2 may have no execution role."""
+"""The requirements if the engine needs no load balancer. EC2 tasks may have no execution role."""
 _JSON_KEY = r"[A-Za-z0-9_.-]{1,100}"
 _ADDRESS = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _ROLE = r"arn:aws[a-z-]*:iam::\d{12}:role/[A-Za-z0-9+=,.@_/-]{1,512}"
-_NOT_CHECKED = ("load_balancer_dns_name", "retired_secrets", "secrets", "vpc_ranges")
+_NOT_CHECKED_BY_DOCTOR = ("load_balancer_dns_name", "retired_secrets", "secrets", "vpc_ranges")
 
 
-def _optional(pattern: str, allowed: str, effect: Effect) -> Any:
+def _declare_optional(pattern: str, allowed: str, effect: Effect) -> Any:
+    """Declare a key that is empty or matches ``pattern``, which ``allowed`` describes in errors."""
     return key("", effect=effect, pattern=f"|{pattern}", allowed=f"{allowed}, or empty")
 
 
-def _id(kind: str) -> dict[str, str]:
-    return {"pattern": f"{kind}-[0-9a-f]{{8,17}}", "allowed": f"an ID such as {kind}-0123abcd"}
+def _id(prefix: str) -> dict[str, str]:
+    """Return the arguments for ``key`` that accept an EC2 resource ID with this prefix."""
+    return {"pattern": f"{prefix}-[0-9a-f]{{8,17}}", "allowed": f"an ID such as {prefix}-0123abcd"}
 
 
-def _arn(service: str, resource: str, allowed: str, effect: Effect) -> Any:
-    return _optional(rf"arn:aws[a-z-]*:{service}:[a-z0-9-]*:\d{{12}}:{resource}", allowed, effect)
+def _declare_arn(service: str, resource_pattern: str, allowed: str, effect: Effect) -> Any:
+    """Declare an optional key that holds the ARN of a resource in this AWS service."""
+    return _declare_optional(
+        rf"arn:aws[a-z-]*:{service}:[a-z0-9-]*:\d{{12}}:{resource_pattern}", allowed, effect
+    )
 
 
-def _elastic(resource: str, allowed: str, effect: Effect) -> Any:
-    return _arn("elasticloadbalancing", resource, f"the ARN of {allowed}", effect)
+def _declare_elb_arn(resource_pattern: str, description: str, effect: Effect) -> Any:
+    return _declare_arn(
+        "elasticloadbalancing", resource_pattern, f"the ARN of {description}", effect
+    )
 
 
 def _listener(effect: Effect) -> Any:
     resource = "listener/app/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}/[0-9a-f]{16}"
-    return _elastic(resource, "a listener on the adopted load balancer", effect)
+    return _declare_elb_arn(resource, "a listener on the adopted load balancer", effect)
 
 
-def _target_group(effect: Effect) -> Any:
-    return _elastic("targetgroup/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}", "a target group", effect)
+def _declare_target_group(effect: Effect) -> Any:
+    return _declare_elb_arn("targetgroup/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}", "a target group", effect)
 
 
-def _role(effect: Effect) -> Any:
-    return _optional(_ROLE, "an IAM role ARN", effect)
+def _declare_role(effect: Effect) -> Any:
+    return _declare_optional(_ROLE, "an IAM role ARN", effect)
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +104,7 @@ class Adopt:
     that they need and that you don't list here. Some keys must be set together. If you leave one
     out, the validation error tells you which key to add. See docs/blue-green/adopting.md."""
 
-    vpc: str = _optional(effect=FIXED, **_id("vpc"))
+    vpc: str = _declare_optional(effect=FIXED, **_id("vpc"))
     """The VPC for the tasks, the Lambda functions and the load balancer."""
     vpc_ranges: tuple[str, ...] = keyword(
         (),
@@ -118,12 +125,12 @@ class Adopt:
     )
     """The public IP addresses of the VPC's NAT gateways. Only these addresses can reach the test
     listener of an internet-facing load balancer."""
-    tasks_security_group: str = _optional(effect=FIXED, **_id("sg"))
+    tasks_security_group: str = _declare_optional(effect=FIXED, **_id("sg"))
     """The tasks' security group."""
     other_security_groups: tuple[str, ...] = keyword((), effect=SAFE, **_id("sg"))
     """The security groups of any services in ``cluster.services`` that don't use
     ``tasks_security_group``. Each group gets an inbound rule for the Lambda functions."""
-    functions_security_group: str = _optional(effect=FIXED, **_id("sg"))
+    functions_security_group: str = _declare_optional(effect=FIXED, **_id("sg"))
     """The security group for the Lambda functions that connect to the nodes."""
     host_ports: str = keyword(
         "",
@@ -135,16 +142,18 @@ class Adopt:
     the host port is the same as ``raft.port``."""
     cluster: bool = key(False, effect=FIXED)
     """Uses the existing ECS cluster specified by ``names.cluster``."""
-    load_balancer: str = _elastic(
+    load_balancer: str = _declare_elb_arn(
         "loadbalancer/app/[A-Za-z0-9-]{1,32}/[0-9a-f]{16}",
         "an Application Load Balancer",
         effect=FIXED,
     )
     """An existing load balancer in ``vpc``. The stacks add a production listener and a test
     listener to it, unless you adopt those too."""
-    load_balancer_dns_name: str = _optional(r"[A-Za-z0-9.-]{4,253}", "a DNS name", effect=SAFE)
+    load_balancer_dns_name: str = _declare_optional(
+        r"[A-Za-z0-9.-]{4,253}", "a DNS name", effect=SAFE
+    )
     """The load balancer's DNS name, which the Lambda functions use to reach the test listener."""
-    load_balancer_security_group: str = _optional(effect=FIXED, **_id("sg"))
+    load_balancer_security_group: str = _declare_optional(effect=FIXED, **_id("sg"))
     """The load balancer's security group."""
     production_listener: str = _listener(effect=FIXED)
     """The listener for production traffic. Its default action, or one host or path rule, must
@@ -152,10 +161,10 @@ class Adopt:
     engine, they add a rule for ``load_balancer.host`` instead."""
     test_listener: str = _listener(effect=FIXED)
     """The listener for test traffic, which only the lifecycle hooks use."""
-    blue_target_group: str = _target_group(effect=FIXED)
+    blue_target_group: str = _declare_target_group(effect=FIXED)
     """The first of two target groups, which must have the ``ip`` target type. Adopt both groups or
     neither. Their health check and stickiness settings aren't changed."""
-    green_target_group: str = _target_group(effect=FIXED)
+    green_target_group: str = _declare_target_group(effect=FIXED)
     """The second target group."""
     service: bool = key(False, effect=FIXED)
     """Uses the existing ECS service specified by ``names.service``. The tasks' settings come from
@@ -164,9 +173,9 @@ class Adopt:
     """Uses the existing CodeDeploy application and deployment group specified by
     ``names.application`` and ``names.deployment_group``. The group's settings aren't changed.
     Instead, quorumshift adds its alarms and automatic rollback to each deployment."""
-    task_role: str = _role(effect=SAFE)
+    task_role: str = _declare_role(effect=SAFE)
     """The existing service's task role."""
-    execution_role: str = _role(effect=SAFE)
+    execution_role: str = _declare_role(effect=SAFE)
     """The existing service's task execution role."""
     other_roles: tuple[str, ...] = keyword(
         (), effect=SAFE, pattern=_ROLE, allowed="an IAM role ARN"
@@ -194,164 +203,181 @@ class Adopt:
     those revisions can start."""
 
     def secret(self, variable: str) -> tuple[str, str]:
-        """Return name or ARN of a variable's secret, and the key in its JSON (empty: all)."""
-        which, _, part = self.secrets[variable].partition("#")
-        return which, part
+        """Return the name or ARN of a variable's secret, and the JSON field to read from it. The
+        field is empty if the variable gets the whole secret."""
+        secret_id, _, json_field = self.secrets[variable].partition("#")
+        return secret_id, json_field
 
     @property
     def looked_for(self) -> tuple[str, ...]:
-        """The keys with a value that ``quorumshift doctor`` checks in the account."""
-        given = (one.name for one in fields(self) if getattr(self, one.name))
-        return tuple(name for name in given if name not in _NOT_CHECKED)
+        """The keys that are set, and whose resources ``quorumshift doctor`` looks up in the
+        account."""
+        keys_with_values = (field.name for field in fields(self) if getattr(self, field.name))
+        return tuple(name for name in keys_with_values if name not in _NOT_CHECKED_BY_DOCTOR)
 
     @property
     def subnets(self) -> tuple[str, ...]:
-        """All subnets."""
         return (*self.private_subnets, *self.public_subnets)
 
     @property
     def host_range(self) -> tuple[int, ...]:
-        """The first and the last of ``host_ports``; empty: there are none."""
-        ports = [int(one) for one in self.host_ports.split("-") if one]
+        """The lowest and highest port in ``host_ports``, or an empty tuple if that key isn't
+        set."""
+        ports = [int(port) for port in self.host_ports.split("-") if port]
         return (min(ports), min(max(ports), 65535)) if ports else ()
 
     @property
     def security_groups(self) -> tuple[str, ...]:
-        """All security groups that are given."""
-        all_three = (
+        """The IDs of all adopted security groups."""
+        main_groups = (
             self.tasks_security_group,
             self.functions_security_group,
             self.load_balancer_security_group,
         )
-        return tuple(one for one in (*all_three, *self.other_security_groups) if one)
+        return tuple(group for group in (*main_groups, *self.other_security_groups) if group)
 
 
-def check(configuration: Configuration, origin: ConfigSource) -> None:
-    """Raise ``InvalidConfiguration`` for the first rule of this table that is broken. The engine
-    has called one of the next two functions before."""
+def check(configuration: Configuration, source: ConfigSource) -> None:
+    """Raise ``InvalidConfiguration`` if a key conflicts with adopting the service.
+
+    The engine's own check has already called ``check_with_balancer`` or ``check_without_balancer``.
+    """
     if configuration.adopt.service:
-        _check_tasks(configuration, origin)
+        _check_adopted_service(configuration, source)
 
 
-def check_with_balancer(configuration: Configuration, origin: ConfigSource) -> None:
-    """Check the adopted network and load balancer."""
+def check_with_balancer(configuration: Configuration, source: ConfigSource) -> None:
+    """Check the adopted network and load balancer, for a blue/green engine."""
     adopt = configuration.adopt
-    _check_needs(adopt, origin, _NEEDS_BY_RULE if configuration.created_for_ecs else _NEEDS)
+    _check_required_keys(
+        adopt, source, _REQUIRED_KEYS_WITH_RULE if configuration.created_for_ecs else _REQUIRED_KEYS
+    )
     if adopt.vpc:
-        _check_internal(configuration, origin)
-        _check_subnets(configuration, origin)
-    _check_traffic(configuration, origin)
+        _check_internal_balancer(configuration, source)
+        _check_subnets(configuration, source)
+    _check_listeners_and_groups(configuration, source)
 
 
-def check_without_balancer(configuration: Configuration, origin: ConfigSource) -> None:
-    """Check the adopted network, in which users connect to the tasks."""
+def check_without_balancer(configuration: Configuration, source: ConfigSource) -> None:
+    """Check the adopted network, for an engine that doesn't use a load balancer."""
     adopt = configuration.adopt
-    _check_needs(adopt, origin, _NEEDS_WITHOUT_TRAFFIC)
+    _check_required_keys(adopt, source, _REQUIRED_KEYS_WITHOUT_BALANCER)
     if adopt.vpc_ranges and adopt.tasks_security_group:
-        why = "the rules in adopt.tasks_security_group control access to the tasks"
-        origin.refuse("adopt.vpc_ranges", f"has no effect because {why}. Remove the key")
+        reason = "the rules in adopt.tasks_security_group control access to the tasks"
+        source.refuse("adopt.vpc_ranges", f"has no effect because {reason}. Remove the key")
     if adopt.vpc:
-        _check_subnets(configuration, origin)
+        _check_subnets(configuration, source)
 
 
-def _check_needs(adopt: Adopt, origin: ConfigSource, needs: Mapping[str, tuple[str, ...]]) -> None:
-    for name, needed in needs.items():
-        missing = [f"adopt.{each}" for each in needed if not getattr(adopt, each)]
+def _check_required_keys(
+    adopt: Adopt, source: ConfigSource, requirements: Mapping[str, tuple[str, ...]]
+) -> None:
+    """Reject a key that is set without the other keys that it requires."""
+    for name, required_keys in requirements.items():
+        missing = [
+            f"adopt.{required}" for required in required_keys if not getattr(adopt, required)
+        ]
         if getattr(adopt, name) and missing:
-            which, them = ("is", "it") if len(missing) == 1 else ("are", "them")
-            origin.refuse(
+            verb, pronoun = ("is", "it") if len(missing) == 1 else ("are", "them")
+            source.refuse(
                 f"adopt.{name}",
-                f"requires {' and '.join(missing)}, which {which} missing. Add {them} to [adopt], "
+                f"requires {' and '.join(missing)}, which {verb} missing. Add {pronoun} to [adopt], "
                 "or remove this key",
             )
 
 
-def _check_internal(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_internal_balancer(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that the adopted VPC's keys agree with ``load_balancer.internal``."""
     adopt = configuration.adopt
     if not configuration.load_balancer.internal:
         if adopt.vpc_ranges:
-            origin.refuse(
+            source.refuse(
                 "adopt.vpc_ranges", "applies only with load_balancer.internal. Remove the key"
             )
         return
     if adopt.load_balancer:
-        origin.refuse(
+        source.refuse(
             "load_balancer.internal",
             "applies only to a load balancer that quorumshift creates, and does not change access "
             "to an adopted one. Remove the key",
         )
     if not adopt.vpc_ranges:
-        origin.refuse(
+        source.refuse(
             "adopt.vpc_ranges",
             "is missing. An internal load balancer accepts traffic only from these ranges. List "
             f"the CIDR blocks from `aws ec2 describe-vpcs --vpc-ids {adopt.vpc}`",
         )
     for name in ("public_subnets", "outgoing_addresses"):
         if getattr(adopt, name):
-            origin.refuse(
+            source.refuse(
                 f"adopt.{name}", "has no effect with load_balancer.internal. Remove the key"
             )
 
 
-def _check_subnets(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_subnets(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that the adopted VPC lists enough subnets, and NAT addresses if they're needed."""
     adopt = configuration.adopt
-    wanted = [("private_subnets", "the tasks and Lambda functions")]
-    public = configuration.creates_load_balancer and not configuration.load_balancer.internal
-    if public:
-        wanted.append(("public_subnets", "the load balancer"))
+    subnet_keys = [("private_subnets", "the tasks and Lambda functions")]
+    creates_public_balancer = (
+        configuration.creates_load_balancer and not configuration.load_balancer.internal
+    )
+    if creates_public_balancer:
+        subnet_keys.append(("public_subnets", "the load balancer"))
     elif adopt.public_subnets:
-        origin.refuse(
+        source.refuse(
             "adopt.public_subnets",
             "applies only when quorumshift creates an internet-facing load balancer. Remove "
             "the key",
         )
-    for name, reason in wanted:
+    for name, purpose in subnet_keys:
         if len(getattr(adopt, name)) < (2 if configuration.counts_votes else 1):
-            origin.refuse(
+            source.refuse(
                 f"adopt.{name}",
-                f"must list at least two subnets in different Availability Zones for {reason}. "
+                f"must list at least two subnets in different Availability Zones for {purpose}. "
                 "Use three zones so that the quorum survives a zone outage",
             )
-    if public and not adopt.outgoing_addresses:
-        origin.refuse(
+    if creates_public_balancer and not adopt.outgoing_addresses:
+        source.refuse(
             "adopt.outgoing_addresses",
             "is missing. List the public IP addresses of the VPC's NAT gateways, which the Lambda "
             "functions connect from. The test listener accepts only these addresses",
         )
 
 
-def _check_traffic(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_listeners_and_groups(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that the listeners belong to the adopted load balancer, and that no listener or target
+    group is used twice."""
     adopt = configuration.adopt
     for name in ("production_listener", "test_listener"):
         listener = getattr(adopt, name)
-        balancer = listener.rpartition("/")[0].replace(":listener/", ":loadbalancer/")
-        if listener and balancer != adopt.load_balancer:
-            origin.refuse(f"adopt.{name}", f"must be a listener on {adopt.load_balancer}")
-    for one, other in (
+        balancer_arn = listener.rpartition("/")[0].replace(":listener/", ":loadbalancer/")
+        if listener and balancer_arn != adopt.load_balancer:
+            source.refuse(f"adopt.{name}", f"must be a listener on {adopt.load_balancer}")
+    for key_name, other_key in (
         ("test_listener", "production_listener"),
         ("green_target_group", "blue_target_group"),
     ):
-        if getattr(adopt, one) and getattr(adopt, one) == getattr(adopt, other):
-            origin.refuse(f"adopt.{one}", f"must differ from adopt.{other}")
+        if getattr(adopt, key_name) and getattr(adopt, key_name) == getattr(adopt, other_key):
+            source.refuse(f"adopt.{key_name}", f"must differ from adopt.{other_key}")
 
 
-def _check_tasks(configuration: Configuration, origin: ConfigSource) -> None:
-    """Refuse the keys that only shape a service that the stacks create."""
+def _check_adopted_service(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject the keys that apply only to a service that the stacks create."""
     if configuration.scaling.enabled:
-        origin.refuse(
+        source.refuse(
             "scaling.enabled",
             "must be false with adopt.service. Configure auto scaling where the service is "
             "defined. Deployments will still suspend it",
         )
     service, discovery = configuration.service, configuration.discovery
-    revision = "the service's current task definition is used"
-    for name, given, why in (
-        ("service.command", service.command, revision),
-        ("service.health_command", service.health_command, revision),
-        ("service.kms_key_variable", service.kms_key_variable, revision),
-        ("service.retired_secrets", service.retired_secrets, revision),
-        ("adopt.retired_secrets", configuration.adopt.retired_secrets, revision),
-        ("service.disk_gib", service.disk_gib != INCLUDED_DISK_GIB, revision),
+    uses_current_revision = "the service's current task definition is used"
+    for name, is_set, reason in (
+        ("service.command", service.command, uses_current_revision),
+        ("service.health_command", service.health_command, uses_current_revision),
+        ("service.kms_key_variable", service.kms_key_variable, uses_current_revision),
+        ("service.retired_secrets", service.retired_secrets, uses_current_revision),
+        ("adopt.retired_secrets", configuration.adopt.retired_secrets, uses_current_revision),
+        ("service.disk_gib", service.disk_gib != INCLUDED_DISK_GIB, uses_current_revision),
         (
             "discovery.cloud_map",
             discovery.cloud_map,
@@ -359,5 +385,7 @@ def _check_tasks(configuration: Configuration, origin: ConfigSource) -> None:
         ),
         ("discovery.list_tasks", discovery.list_tasks, "you manage the task role's permissions"),
     ):
-        if given:
-            origin.refuse(name, f"has no effect with adopt.service, because {why}. Remove the key")
+        if is_set:
+            source.refuse(
+                name, f"has no effect with adopt.service, because {reason}. Remove the key"
+            )

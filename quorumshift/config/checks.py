@@ -1,4 +1,4 @@
-"""Declares and checks ``[[checks]]``: the team's own checks of a new version."""
+"""Declares and validates ``[[checks]]``: the user's custom checks of a new version."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import ConfigSource
 
-_MOST_CHECKS = 5
+_MAX_CHECKS = 5
 MOST_CHARACTERS = 1300
-"""The limit for all paths, functions, commands, conditions and metrics, because
-Lambda takes 4 KB of variables."""
-_MOST_SECONDS = 60
+"""The total limit for all paths, functions, commands, conditions and metrics. They're stored in
+Lambda environment variables, which are limited to 4 KB."""
+_MAX_CHECKS_SECONDS = 60
 """The limit for all checks together: the function that runs them has less than two minutes."""
 PRE_DEPLOY = "pre-deploy"
-_MOST_PRE_DEPLOY_SECONDS = 780
+_MAX_PRE_DEPLOY_SECONDS = 780
 """The limit for all function steps together: they share one Lambda invocation of 15 minutes."""
 MAX_COMMAND_SECONDS = 8 * 3600
 """The limit for all command steps together, so that they fit in the execution's timeout."""
@@ -85,11 +85,12 @@ class OwnCheck:
 
 
 def analysis_minutes(checks: tuple[OwnCheck, ...]) -> int:
-    """Return how long the handover may wait for the metrics, once green has all traffic."""
-    # Not at the top: every function imports this module.
+    """Return how long the handover may wait for the metric checks once green has all traffic: the
+    longest check's duration, plus an allowance for metrics that arrive late."""
+    # Imported late, because every Lambda function loads this module when it starts.
     from quorumshift.domain.deployment.checks import LATE_MINUTES
 
-    return max((own.minutes + LATE_MINUTES for own in checks if own.holds), default=0)
+    return max((entry.minutes + LATE_MINUTES for entry in checks if entry.holds), default=0)
 
 
 def list_command_timeouts(checks: tuple[OwnCheck, ...]) -> list[int]:
@@ -109,104 +110,112 @@ def function_name(function: str) -> str:
     return function.rpartition(":function:")[2].partition(":")[0]
 
 
-def length_of(own: OwnCheck) -> int:
-    """Return how many of ``MOST_CHARACTERS`` a check takes."""
-    text = own.path + own.function + own.holds + own.when
-    return len(json.dumps([text, dict(own.metrics), *own.command]))
+def length_of(entry: OwnCheck) -> int:
+    """Return how many characters a check counts toward ``MAX_CHECKS_CHARACTERS``."""
+    text = entry.path + entry.function + entry.holds + entry.when
+    return len(json.dumps([text, dict(entry.metrics), *entry.command]))
 
 
-def check(configuration: Configuration, origin: ConfigSource) -> None:
-    """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
+def check(configuration: Configuration, source: ConfigSource) -> None:
+    """Validate each ``[[checks]]`` entry and the totals. Raises ``InvalidConfiguration``."""
     checks = configuration.checks
-    names = [own.name for own in checks]
-    for number, own in enumerate(checks, 1):
-        where = f"checks[{number}]"
-        if sum(map(bool, (own.path, own.function, own.holds, own.command))) != 1:
-            origin.refuse(where, "must set exactly one of `path`, `function`, `command` or `holds`")
-        if own.is_pre_deploy and not (own.function or own.command):
-            origin.refuse(
-                f"{where}.when",
+    names = [entry.name for entry in checks]
+    for number, entry in enumerate(checks, 1):
+        key_path = f"checks[{number}]"
+        if sum(map(bool, (entry.path, entry.function, entry.holds, entry.command))) != 1:
+            source.refuse(
+                key_path, "must set exactly one of `path`, `function`, `command` or `holds`"
+            )
+        if entry.is_pre_deploy and not (entry.function or entry.command):
+            source.refuse(
+                f"{key_path}.when",
                 "requires `function` or `command`, because a pre-deploy step runs before any new "
                 "node exists",
             )
-        if own.command:
-            _check_command(own, f"{where}.command", origin)
-        if own.status and not own.path:
-            origin.refuse(
-                f"{where}.status", "requires `path`, because only HTTP checks return a status code"
+        if entry.command:
+            _check_command(entry, f"{key_path}.command", source)
+        if entry.status and not entry.path:
+            source.refuse(
+                f"{key_path}.status",
+                "requires `path`, because only HTTP checks return a status code",
             )
-        if 0 < own.status < 100:
-            origin.refuse(f"{where}.status", f"must be 0, or 100 to 599, not {own.status}")
-        if own.name in names[: number - 1]:
-            origin.refuse(
-                f"{where}.name", f'must be unique, but another check is also named "{own.name}"'
+        if 0 < entry.status < 100:
+            source.refuse(f"{key_path}.status", f"must be 0, or 100 to 599, not {entry.status}")
+        if entry.name in names[: number - 1]:
+            source.refuse(
+                f"{key_path}.name",
+                f'must be unique, but another check is also named "{entry.name}"',
             )
-        _check_metrics(own, where, origin)
-    if len(checks) > _MOST_CHECKS:
-        origin.refuse("checks", f"can have at most {_MOST_CHECKS} entries, but has {len(checks)}")
-    _check_timeouts(checks, origin)
+        _check_metrics(entry, key_path, source)
+    if len(checks) > _MAX_CHECKS:
+        source.refuse("checks", f"can have at most {_MAX_CHECKS} entries, but has {len(checks)}")
+    _check_timeouts(checks, source)
     if (length := sum(map(length_of, checks))) > MOST_CHARACTERS:
         problem = f"can total at most {MOST_CHARACTERS:,} characters (found {length:,})"
-        origin.refuse("checks", f"{problem}, to fit in a Lambda function's environment variables")
+        source.refuse("checks", f"{problem}, to fit in a Lambda function's environment variables")
 
 
-def _check_command(step: OwnCheck, where: str, origin: ConfigSource) -> None:
+def _check_command(step: OwnCheck, key_path: str, source: ConfigSource) -> None:
     if not step.is_pre_deploy:
-        origin.refuse(where, f'requires when = "{PRE_DEPLOY}"')
+        source.refuse(key_path, f'requires when = "{PRE_DEPLOY}"')
     if len(step.command[0].split()) != 1:
-        origin.refuse(
-            where,
+        source.refuse(
+            key_path,
             "must list the program and each argument separately. To use a shell, write "
             '["sh", "-c", "…"]',
         )
 
 
-def _check_timeouts(checks: tuple[OwnCheck, ...], origin: ConfigSource) -> None:
+def _check_timeouts(checks: tuple[OwnCheck, ...], source: ConfigSource) -> None:
+    """Check the total timeout of each kind of check, and report an excess at the last entry of that
+    kind. Metric checks (``holds``) don't use a timeout."""
     for when, has_command, kind, limit in (
-        ("", False, "checks", _MOST_SECONDS),
-        (PRE_DEPLOY, False, "pre-deploy functions", _MOST_PRE_DEPLOY_SECONDS),
+        ("", False, "checks", _MAX_CHECKS_SECONDS),
+        (PRE_DEPLOY, False, "pre-deploy functions", _MAX_PRE_DEPLOY_SECONDS),
         (PRE_DEPLOY, True, "pre-deploy commands", MAX_COMMAND_SECONDS),
     ):
         timeouts = {
-            number: own.seconds
-            for number, own in enumerate(checks, 1)
-            if own.when == when and bool(own.command) == has_command and not own.holds
+            number: entry.seconds
+            for number, entry in enumerate(checks, 1)
+            if entry.when == when and bool(entry.command) == has_command and not entry.holds
         }
         if (total := sum(timeouts.values())) > limit:
             problem = (
                 f"brings the total timeout for all {kind} to {total} seconds, but the limit is "
                 f"{limit}"
             )
-            origin.refuse(
+            source.refuse(
                 f"checks[{max(timeouts)}].seconds",
                 f"{problem}. The timeouts add up because the checks run one after another",
             )
 
 
-def _check_metrics(own: OwnCheck, where: str, origin: ConfigSource) -> None:
-    # Not at the top: every function imports this module.
+def _check_metrics(entry: OwnCheck, key_path: str, source: ConfigSource) -> None:
+    """Check that the ``holds`` condition and its metrics parse, and that the condition uses exactly
+    the metrics that the entry defines. ``green.time`` refers to the metric ``time``."""
+    # Imported late, because every Lambda function loads this module when it starts.
     from quorumshift.domain.deployment.analysis import Condition, parse_metric
 
     try:
-        names = Condition(own.holds).names if own.holds else []
+        references = Condition(entry.holds).names if entry.holds else []
     except ValueError as error:
-        origin.refuse(f"{where}.holds", f"is invalid: {error}")
-    used = {name.partition(".")[2] for name in names}
-    for name in sorted(used - own.metrics.keys()):
-        origin.refuse(
-            f"{where}.holds", f'refers to the undefined metric {name}. Add metrics.{name} = "…"'
+        source.refuse(f"{key_path}.holds", f"is invalid: {error}")
+    used_metrics = {name.partition(".")[2] for name in references}
+    for name in sorted(used_metrics - entry.metrics.keys()):
+        source.refuse(
+            f"{key_path}.holds", f'refers to the undefined metric {name}. Add metrics.{name} = "…"'
         )
     namespaces = set()
-    for name, text in own.metrics.items():
-        if name not in used:
-            origin.refuse(f"{where}.metrics.{name}", "is not used in the `holds` condition")
+    for name, text in entry.metrics.items():
+        if name not in used_metrics:
+            source.refuse(f"{key_path}.metrics.{name}", "is not used in the `holds` condition")
         try:
             namespaces.add(parse_metric(text).namespace)
         except ValueError as error:
-            origin.refuse(f"{where}.metrics.{name}", f"is invalid: {error}")
-    if "FILL" in own.holds and len(namespaces) > 1:
+            source.refuse(f"{key_path}.metrics.{name}", f"is invalid: {error}")
+    if "FILL" in entry.holds and len(namespaces) > 1:
         why = "Data from another namespace can arrive later, and FILL would treat it as missing"
-        origin.refuse(
-            f"{where}.holds",
+        source.refuse(
+            f"{key_path}.holds",
             f"can use FILL only if all its metrics are in the same namespace. {why}",
         )

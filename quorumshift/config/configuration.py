@@ -1,4 +1,8 @@
-"""Declares the whole of ``quorumshift.toml``, and what follows from several of its tables."""
+"""Declares the whole of ``quorumshift.toml``, and the values derived from several of its tables.
+
+"The functions" are quorumshift's Lambda functions. A resource is *adopted* if it already exists and
+is listed in ``[adopt]``, so that the stacks don't create it.
+"""
 
 from __future__ import annotations
 
@@ -55,32 +59,33 @@ class Configuration:
 
     @property
     def layout(self) -> Layout:
-        """What follows from the engine."""
+        """How the selected engine uses load balancers, hooks and alarms with this configuration."""
         return choices.engine_keys(self.deployment.engine).layout(self)
 
     @property
     def shifts_traffic(self) -> bool:
-        """The name that 0.2.0 had for ``layout.has_load_balancer``."""
+        """An alias of ``layout.has_load_balancer``, for compatibility with 0.2.0."""
         return self.layout.has_load_balancer
 
-    # The same for these.
+    # More aliases for compatibility with 0.2.0.
     brings_hooks = property(attrgetter("layout.brings_hooks"))
     brought_alarms = property(attrgetter("layout.brought_alarms"))
     watched_alarms = property(attrgetter("layout.watched_alarms"))
 
     @property
     def created_for_ecs(self) -> bool:
-        """Whether the deployment stack creates the service, with its rules and hooks."""
+        """Whether the deployment stack creates the service, with its listener rules and hooks, for
+        the ``ecs`` engine."""
         return self.layout.hooks_in_service and not self.adopt.service
 
     @property
     def adopted_from_ecs(self) -> bool:
-        """Whether the service's owner has created it for ECS's own deployments."""
+        """Whether the service is adopted, and was created for ECS's built-in blue/green
+        deployments."""
         return self.layout.hooks_in_service and self.adopt.service
 
     @property
     def creates_load_balancer(self) -> bool:
-        """Whether the stacks create a load balancer."""
         return self.layout.has_load_balancer and not self.adopt.load_balancer
 
     @property
@@ -96,53 +101,57 @@ class Configuration:
 
     @property
     def membership(self) -> str:
-        """``cluster.membership``, or its default."""
-        static = self.cluster.services and not self.raft.bootstrap_port
-        return self.cluster.membership or (STATIC if static or not self.counts_votes else MANAGED)
+        """``cluster.membership``, if it's set. The default is static for a declared server, and for
+        one service per node without a bootstrap API. Otherwise, it's managed."""
+        has_fixed_nodes = self.cluster.services and not self.raft.bootstrap_port
+        return self.cluster.membership or (
+            STATIC if has_fixed_nodes or not self.counts_votes else MANAGED
+        )
 
     @property
     def counts_votes(self) -> bool:
-        """See ``ServerKind.counts_votes``."""
+        """Whether quorumshift can read which nodes are voters. It can't for a declared server."""
         return choices.kind_rules(self.raft.dialect).counts_votes
 
     @property
     def pooled(self) -> bool:
-        """Whether a service runs several declared nodes."""
+        """Whether this is a declared server with an ECS service that runs more than one node."""
         return not self.counts_votes and len(self.ecs_services) < self.service.desired_count
 
     @property
     def redirecting_port(self) -> int | None:
-        """The port that sends users from HTTP to HTTPS. ``None``: there is no such listener; port
-        80 of an adopted load balancer belongs to its owner."""
-        secured = self.load_balancer.certificate and not self.adopt.load_balancer
-        return REDIRECTING_PORT if secured else None
+        """The port that redirects HTTP to HTTPS, or ``None`` if there is no such listener. An
+        adopted load balancer never gets one, because its port 80 belongs to its owner."""
+        owns_https_balancer = self.load_balancer.certificate and not self.adopt.load_balancer
+        return REDIRECTING_PORT if owns_https_balancer else None
 
     @property
     def trial_path(self) -> str:
-        """The path or gRPC method that the hooks try through the test listener; empty: only
-        WebSockets."""
+        """The path or gRPC method that the hooks request through the test listener. It's empty if
+        only WebSockets can be tested."""
         if self.load_balancer.grpc:
             return self.service.trial_path or GRPC_TRIAL_METHOD
         return self.service.trial
 
     @property
     def names(self) -> Names:
-        """The names of everything that belongs to the service."""
-        given = asdict(self.given_names)
-        given["topic"] = self.notifications.topic or given["topic"]
-        return Names(self.service.name, **given)
+        """The names of the service's AWS resources, with the overrides from ``[names]``."""
+        overrides = asdict(self.given_names)
+        overrides["topic"] = self.notifications.topic or overrides["topic"]
+        return Names(self.service.name, **overrides)
 
     @property
     def peers_name(self) -> str:
-        """The DNS name that resolves to the tasks; empty: they are not in Cloud Map."""
+        """The DNS name that resolves to the tasks, or an empty string if they aren't in Cloud
+        Map."""
         namespace = self.discovery.cloud_map
         return f"{self.service.name}.{namespace}" if namespace else ""
 
     @property
     def peer_ports(self) -> tuple[int, ...]:
         """The TCP ports that only the other tasks call."""
-        more = choices.kind_rules(self.raft.dialect).more_peer_ports(self)
-        return self.raft.peer_port, *more
+        extra_ports = choices.kind_rules(self.raft.dialect).more_peer_ports(self)
+        return self.raft.peer_port, *extra_ports
 
     @property
     def snapshot_ports(self) -> tuple[int, ...]:
@@ -153,43 +162,47 @@ class Configuration:
     @property
     def reaches_nodes(self) -> bool:
         """Whether any function calls the tasks, and so must be in their VPC."""
-        checks = any(one.path for one in self.checks)
-        return checks or choices.kind_rules(self.raft.dialect).is_called(self)
+        has_http_checks = any(check.path for check in self.checks)
+        return has_http_checks or choices.kind_rules(self.raft.dialect).is_called(self)
 
     @property
     def provided_variables(self) -> dict[str, str]:
-        """The variables that the stacks give the container, beside the user's own."""
-        provided = {"QUORUMSHIFT_PEERS": self.peers_name} if self.peers_name else {}
+        """The environment variables that the stacks add to the user's own in the container."""
+        variables = {"QUORUMSHIFT_PEERS": self.peers_name} if self.peers_name else {}
         if self.raft.bootstrap_port:
-            provided |= {
+            variables |= {
                 "QUORUMSHIFT_SERVICE_PORT": str(self.service.port),
                 "QUORUMSHIFT_RAFT_PORT": str(self.raft.port),
                 "QUORUMSHIFT_PEER_PORT": str(self.raft.peer_port),
                 "QUORUMSHIFT_BOOTSTRAP_PORT": str(self.raft.bootstrap_port),
                 "QUORUMSHIFT_STOP_SECONDS": str(self.service.stop_timeout_seconds),
             }
-        return provided
+        return variables
 
     @property
     def build_project(self) -> str:
-        """The CodeBuild project; empty: nothing is built."""
+        """The CodeBuild project's name, or an empty string if builds aren't configured."""
         return self.names.project if self.build.repository else ""
 
     @property
     def registry(self) -> Database:
-        """The database in which the functions read the nodes' Raft ids. If the nodes report
-        their ids themselves it is empty, and the functions have no access to any database."""
+        """The settings of the database from which the functions read the nodes' Raft IDs.
+
+        If the nodes report their own IDs, the settings are blank, so the functions get no database
+        access.
+        """
         return self.database if self.discovery.kind == FROM_DATABASE else Database()
 
     @property
     def secrets_of_functions(self) -> tuple[str, ...]:
-        """The secrets without which the functions cannot query the nodes: names or ARNs."""
+        """The names or ARNs of the secrets that the functions need to query the nodes."""
         return tuple(filter(None, (self.registry.secret_of_functions, self.raft.secret)))
 
     @property
     def functions_of_checks(self) -> tuple[str, ...]:
-        """The functions that the team's own checks name, each once: names or ARNs."""
-        return tuple(dict.fromkeys(one.function for one in self.checks if one.function))
+        """The names or ARNs of the user's Lambda functions in ``[[checks]]``, without
+        duplicates."""
+        return tuple(dict.fromkeys(check.function for check in self.checks if check.function))
 
     @property
     def has_command_steps(self) -> bool:
@@ -197,11 +210,12 @@ class Configuration:
         return any(check.command for check in self.checks)
 
     def check_functions(self, *, pre_deploy: bool) -> tuple[str, ...]:
-        """Return the functions of either the pre-deploy steps or the other checks."""
-        chosen = (one.function for one in self.checks if one.is_pre_deploy == pre_deploy)
-        return tuple(dict.fromkeys(filter(None, chosen)))
+        """Return the user's Lambda functions for either the pre-deploy steps or the other
+        checks."""
+        functions = (check.function for check in self.checks if check.is_pre_deploy == pre_deploy)
+        return tuple(dict.fromkeys(filter(None, functions)))
 
     @property
     def compares_metrics(self) -> bool:
-        """Whether one of the team's own checks is about metrics."""
-        return any(one.holds for one in self.checks)
+        """Whether any ``[[checks]]`` entry has a metric condition (``holds``)."""
+        return any(check.holds for check in self.checks)

@@ -12,9 +12,9 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-_FORM = re.compile(r"cron\(([^()]*)\)")
-_MONTHS = {name.upper(): number for number, name in enumerate(calendar.month_abbr) if name}
-_WEEKDAYS = {
+_CRON_EXPRESSION = re.compile(r"cron\(([^()]*)\)")
+_MONTH_NUMBERS = {name.upper(): number for number, name in enumerate(calendar.month_abbr) if name}
+_WEEKDAY_NUMBERS = {
     name: number for number, name in enumerate(("SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"), 1)
 }
 
@@ -23,7 +23,7 @@ _WEEKDAYS = {
 class _Field:
     """One of the six fields: its label in errors, its range, and the names of its numbers."""
 
-    what: str
+    label: str
     low: int
     high: int
     names: Mapping[str, int]
@@ -31,9 +31,9 @@ class _Field:
 
 _MINUTES = _Field("minutes (field 1)", 0, 59, {})
 _HOURS = _Field("hours (field 2)", 0, 23, {})
-_DAYS = _Field("days of the month (field 3)", 1, 31, {})
-_MONTH = _Field("months (field 4)", 1, 12, _MONTHS)
-_WEEK = _Field("days of the week (field 5)", 1, 7, _WEEKDAYS)
+_DAY_OF_MONTH = _Field("days of the month (field 3)", 1, 31, {})
+_MONTH = _Field("months (field 4)", 1, 12, _MONTH_NUMBERS)
+_DAY_OF_WEEK = _Field("days of the week (field 5)", 1, 7, _WEEKDAY_NUMBERS)
 _YEARS = _Field("years (field 6)", 1970, 2199, {})
 
 
@@ -44,8 +44,8 @@ def check_cron(expression: str) -> None:
             "must be a six-field cron(…) expression. rate(…) is not supported, because it would "
             "start a deployment as soon as the schedule is created"
         )
-    found = _FORM.fullmatch(expression.strip())
-    fields = found[1].upper().split() if found else []
+    match = _CRON_EXPRESSION.fullmatch(expression.strip())
+    fields = match[1].upper().split() if match else []
     if len(fields) != 6:
         raise ValueError(
             f"must be a six-field expression such as cron(0 4 ? * MON-FRI *), not {expression!r}. "
@@ -60,56 +60,61 @@ def check_cron(expression: str) -> None:
     for text, field in ((minutes, _MINUTES), (hours, _HOURS), (months, _MONTH), (years, _YEARS)):
         _check_numbers(text, field)
     if days == "?":
-        _check_of_week(weekdays)
+        _check_day_of_week(weekdays)
     else:
-        _check_of_month(days)
+        _check_day_of_month(days)
 
 
-def _check_of_month(text: str) -> None:
+def _check_day_of_month(text: str) -> None:
     if text.endswith("W"):  # 15W: the weekday nearest to the 15th
-        _number(text[:-1], text, _DAYS)
-    elif text != "L":
-        _check_numbers(text, _DAYS)
+        _parse_number(text[:-1], text, _DAY_OF_MONTH)
+    elif text != "L":  # L: the last day of the month
+        _check_numbers(text, _DAY_OF_MONTH)
 
 
-def _check_of_week(text: str) -> None:
-    weekday, numbered, which = text.partition("#")
-    if numbered:  # 3#2: the second Tuesday
-        if which not in ("1", "2", "3", "4", "5"):
+def _check_day_of_week(text: str) -> None:
+    weekday, hash_sign, occurrence = text.partition("#")
+    if hash_sign:  # 3#2: the second Tuesday
+        if occurrence not in ("1", "2", "3", "4", "5"):
             raise ValueError(
                 f"has an invalid day of the week, {text!r}. The number after # must be 1 to 5"
             )
-        _number(weekday, text, _WEEK)
+        _parse_number(weekday, text, _DAY_OF_WEEK)
     elif text.endswith("L"):  # 6L: the last Friday
         if text != "L":
-            _number(text[:-1], text, _WEEK)
+            _parse_number(text[:-1], text, _DAY_OF_WEEK)
     else:
-        _check_numbers(text, _WEEK)
+        _check_numbers(text, _DAY_OF_WEEK)
 
 
 def _check_numbers(text: str, field: _Field) -> None:
-    """Check ``*``, ``5`` or ``1-5``, each perhaps with ``/2`` behind it, and lists of them."""
+    """Check a comma-separated list of ``*``, ``5`` or ``1-5``, each with an optional step
+    (``/2``)."""
     for part in text.split(","):
-        span, stepped, step = part.partition("/")
-        first, ranged, last = span.partition("-")
-        if span != "*" or not (stepped or part == text):
-            low = _number(first, text, field)
-            if ranged and low > _number(last, text, field):
+        span, slash, step = part.partition("/")
+        first, dash, last = span.partition("-")
+        if span != "*" or not (slash or part == text):
+            low = _parse_number(first, text, field)
+            if dash and low > _parse_number(last, text, field):
                 raise ValueError(
-                    f"has a descending range, {text!r}, in {field.what}. Split it into two "
+                    f"has a descending range, {text!r}, in {field.label}. Split it into two "
                     "ascending ranges separated by a comma"
                 )
-        if stepped:
+        if slash:
             _check_step(step, text, field)
 
 
-def _number(word: str, text: str, field: _Field) -> int:
+def _parse_number(word: str, text: str, field: _Field) -> int:
+    """Parse a number or a name such as ``MON``, and raise ``ValueError`` unless it's in the field's
+    range. ``text`` is the whole field, for the error message."""
     number = field.names.get(word, int(word) if re.fullmatch("[0-9]{1,4}", word) else -1)
     if not field.low <= number <= field.high:
-        named = f" or {next(iter(field.names))} to {list(field.names)[-1]}" if field.names else ""
+        name_range = (
+            f" or {next(iter(field.names))} to {list(field.names)[-1]}" if field.names else ""
+        )
         raise ValueError(
-            f"has an invalid value, {text!r}, in {field.what}. Use {field.low} to "
-            f"{field.high}{named}"
+            f"has an invalid value, {text!r}, in {field.label}. Use {field.low} to "
+            f"{field.high}{name_range}"
         )
     return number
 
@@ -117,6 +122,6 @@ def _number(word: str, text: str, field: _Field) -> int:
 def _check_step(word: str, text: str, field: _Field) -> None:
     if not re.fullmatch("[0-9]{1,4}", word) or not 1 <= int(word) <= field.high - field.low:
         raise ValueError(
-            f"has an invalid step, {text!r}, in {field.what}. The number after / must be 1 to "
+            f"has an invalid step, {text!r}, in {field.label}. The number after / must be 1 to "
             f"{field.high - field.low}"
         )

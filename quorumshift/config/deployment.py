@@ -49,32 +49,43 @@ PREDEFINED_CONFIGS = tuple(
 configurations")."""
 _HOST = r"(?=[^/]*[.:]|localhost/)[A-Za-z0-9.-]+(?::[0-9]+)?"
 _REPOSITORY = rf"{_HOST}(?:/[a-z0-9._-]+)*/(?:\*|[a-z0-9._-]+)"
-_REPOSITORIES = "registry/name or the wildcard registry/*, including the registry's hostname"
+_REPOSITORY_DESCRIPTION = (
+    "registry/name or the wildcard registry/*, including the registry's hostname"
+)
 LONGEST_DEADLINE = 7200
-"""The largest ``deadline_minutes``."""
 OWN_ALARMS = 4
-"""The most ``alarms.own``: CodeDeploy watches ten, and each target group has three of ours."""
+"""The limit for ``alarms.own``. CodeDeploy watches ten alarms, and we add three per target
+group."""
 
 
 @functools.cache
-def _zones() -> frozenset[str]:
-    """Return IANA's time zones. A machine's own, such as ``localtime``, mean nothing to AWS."""
-    from importlib.resources import files  # most services use only UTC
+def _read_time_zones() -> frozenset[str]:
+    """Read IANA's time zone names. AWS doesn't know machine-specific names such as
+    ``localtime``."""
+    from importlib.resources import files  # imported late: most services use only UTC
 
     return frozenset(files("tzdata").joinpath("zones").read_text("utf-8").split()) - {"Factory"}
 
 
-def _clean_zone(text: str) -> str:
+def _normalize_time_zone(text: str) -> str:
+    """Convert a time zone to IANA's spelling, such as ``america/new york`` to
+    ``America/New_York``."""
     name = re.sub("^(posix|right)/", "", text).replace(" ", "_")
-    return name if name == "UTC" or name in _zones() else spelled_as(_zones(), name)
+    return (
+        name
+        if name == "UTC" or name in _read_time_zones()
+        else spelled_as(_read_time_zones(), name)
+    )
 
 
-def _clean_config(text: str) -> str:
+def _normalize_deployment_config(text: str) -> str:
+    """Fix the case and spacing of an ECS strategy, such as ``Linear: 10%/1m``, or the case of a
+    predefined CodeDeploy configuration. Any other name stays as it is."""
     is_strategy = ":" in text
     return text.lower().replace(" ", "") if is_strategy else spelled_as(PREDEFINED_CONFIGS, text)
 
 
-def _clean_cron(text: str) -> str:
+def _normalize_cron_prefix(text: str) -> str:
     return re.sub(r"(?i)^cron\s*\(", "cron(", text)
 
 
@@ -83,20 +94,20 @@ def _check_email(address: str) -> None:
         raise ValueError("must be a single plain email address, such as ops@example.com")
 
 
-def _check_github(repository: str) -> None:
+def _check_github_repository(repository: str) -> None:
     if repository.endswith(".git") or repository.startswith("github.com/"):
         raise ValueError(
             f'must be <owner>/<repository> without github.com or .git, not "{repository}"'
         )
 
 
-def _time_zone(effect: Effect) -> Any:
+def _declare_time_zone_key(effect: Effect) -> Any:
     return key(
         "UTC",
         effect=effect,
         pattern=r"[A-Za-z0-9_+/-]{1,50}",
         allowed="a time zone",
-        clean=_clean_zone,
+        clean=_normalize_time_zone,
     )
 
 
@@ -117,7 +128,7 @@ class Deployment:
         effect=SAFE,
         pattern=r"[A-Za-z0-9_.:%/+=,@-]{1,100}",
         allowed="a CodeDeploy deployment configuration name or an ECS strategy",
-        clean=_clean_config,
+        clean=_normalize_deployment_config,
     )
     """How traffic shifts from blue to green. With the ``ecs`` engine, you can use a strategy such
     as ``blue-green``, ``linear:10%/1m`` or ``canary:10%/5m``. An individual deployment can override
@@ -162,7 +173,7 @@ class Deployment:
     )
     """Periods in which new deployments aren't allowed, such as ``Fri 16:00 - Mon 06:00``,
     ``2026-12-24`` or ``2026-12-23 12:00 - 2027-01-02 08:00``. Rollbacks are always allowed."""
-    freeze_time_zone: str = _time_zone(effect=SAFE)
+    freeze_time_zone: str = _declare_time_zone_key(effect=SAFE)
     """The IANA time zone for ``freeze``, such as ``Europe/Berlin``."""
     node_minutes: int = keyword(15, effect=SAFE, least=1, most=240)
     """How long the guard allows for replacing one node. If the new task still isn't healthy after
@@ -188,12 +199,12 @@ class Deployment:
 
     @property
     def minutes_after_traffic(self) -> int:
-        """How long the old tasks stay when the new ones have all users."""
+        """How long the blue tasks keep running after all traffic has shifted to green."""
         return self.termination_wait_minutes + self.bake_minutes
 
     @property
     def freezes(self) -> str:
-        """``freeze`` as one text."""
+        """The ``freeze`` periods as one string, as the Lambda functions' settings store them."""
         return "; ".join(self.freeze)
 
 
@@ -285,12 +296,12 @@ class Schedule:
     enabled: bool = key(False, effect=SAFE)
     """Turns on scheduled deployments."""
     expression: str = key(
-        "cron(0 4 ? * MON-FRI *)", effect=SAFE, clean=_clean_cron, check=check_cron
+        "cron(0 4 ? * MON-FRI *)", effect=SAFE, clean=_normalize_cron_prefix, check=check_cron
     )
     """An EventBridge Scheduler ``cron(…)`` expression. The default runs at 04:00 on weekdays.
     ``rate(…)`` isn't supported, because it would start a deployment as soon as the schedule was
     created."""
-    time_zone: str = _time_zone(effect=SAFE)
+    time_zone: str = _declare_time_zone_key(effect=SAFE)
     """The IANA time zone for ``expression``, such as ``Europe/Berlin``."""
     window_minutes: int = key(0, effect=SAFE, least=0, most=1440)
     """The flexible time window: the deployment starts up to this many minutes after the scheduled
@@ -315,7 +326,9 @@ class Images:
     """``[images]``: which images quorumshift deploys. A deployed image can read the service's
     secrets, so by default it must come from the service's own ECR repository."""
 
-    allow: tuple[str, ...] = key((), effect=CHECKED, pattern=_REPOSITORY, allowed=_REPOSITORIES)
+    allow: tuple[str, ...] = key(
+        (), effect=CHECKED, pattern=_REPOSITORY, allowed=_REPOSITORY_DESCRIPTION
+    )
     """Other repositories to allow, such as ``docker.io/library/nginx``. For blue/green, you must
     refer to their images by digest. An ECR repository in another account must also allow the pull
     in its repository policy. With ``[build]``, your Dockerfile can also pull base images from the
@@ -403,7 +416,7 @@ class GitHub:
         effect=SAFE,
         pattern=r"|[A-Za-z0-9_.-]+(@[0-9]+)?/[A-Za-z0-9_.-]+(@[0-9]+)?",
         allowed="<owner>/<repository>, or empty",
-        check=_check_github,
+        check=_check_github_repository,
     )
     """The repository whose jobs can assume the role. Write it as it appears in the subject claim of
     GitHub's OIDC tokens, which may include IDs, as in ``owner@1/name@2``. If you omit it, the
@@ -423,26 +436,25 @@ class GitHub:
 
     @property
     def subject(self) -> str:
-        """The subject of the token that a job of this environment gets. GitHub keeps every
-        character of the names but the colon (GitHub documentation, "OpenID Connect reference",
-        example subject claims)."""
+        """The OIDC subject claim of a job in this repository and environment. GitHub escapes only
+        colons (GitHub documentation, "OpenID Connect reference", example subject claims)."""
         environment = self.environment.replace(":", "%3A")
         return f"repo:{self.repository}:environment:{environment}"
 
 
-def check(configuration: Configuration, origin: ConfigSource) -> None:
-    """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
-    _check_zones(configuration, origin)
-    _check_alarms(configuration, origin)
-    _check_deadline(configuration, origin)
-    _check_build_args(configuration, origin)
+def check(configuration: Configuration, source: ConfigSource) -> None:
+    """Raise ``InvalidConfiguration`` for the first problem in this module's tables."""
+    _check_time_zones(configuration, source)
+    _check_alarms(configuration, source)
+    _check_deadline(configuration, source)
+    _check_build_args(configuration, source)
 
 
-def _check_build_args(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_build_args(configuration: Configuration, source: ConfigSource) -> None:
     args = configuration.build.args
     for name, value in args.items():
         if looks_secret(name, value) and name not in configuration.service.not_secret:
-            origin.refuse(
+            source.refuse(
                 f"build.args.{name}",
                 "looks like a secret, and build arguments are visible in the image and the build "
                 "log. Build the image in your own CI instead (see `quorumshift manual builds`). If "
@@ -450,45 +462,47 @@ def _check_build_args(configuration: Configuration, origin: ConfigSource) -> Non
             )
     size = sum(len(f"{name}={value}".encode()) for name, value in args.items())
     if size > _MAX_BUILD_ARGS_BYTES:
-        origin.refuse(
+        source.refuse(
             "build.args",
             f"can total at most {_MAX_BUILD_ARGS_BYTES:,} bytes, but has {size:,}. Move long "
             "values to a file in the repository",
         )
 
 
-def _check_zones(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_time_zones(configuration: Configuration, source: ConfigSource) -> None:
     deployment = configuration.deployment
     zones = {"schedule.time_zone": configuration.schedule.time_zone}
-    # Earlier releases took this machine's own zone, which does no harm without a freeze.
+    # Earlier releases accepted "localtime". It's harmless without a freeze, so it still loads.
     if deployment.freeze or deployment.freeze_time_zone != "localtime":
         zones["deployment.freeze_time_zone"] = deployment.freeze_time_zone
     for name, zone in zones.items():
-        if zone != "UTC" and zone not in _zones():
-            origin.refuse(
+        if zone != "UTC" and zone not in _read_time_zones():
+            source.refuse(
                 name, f'must be a time zone such as "UTC" or "Europe/Berlin", not "{zone}"'
             )
 
 
-def _check_alarms(configuration: Configuration, origin: ConfigSource) -> None:
-    own, period = configuration.alarms.own, configuration.alarms.period_seconds
-    for alarm in own:
-        if found := re.fullmatch(r"arn:aws[a-z-]*:cloudwatch:[a-z0-9-]+:\d{12}:alarm:(.+)", alarm):
-            origin.refuse("alarms.own", f'must list alarm names, not ARNs. Use "{found[1]}"')
+def _check_alarms(configuration: Configuration, source: ConfigSource) -> None:
+    own_alarms, period = configuration.alarms.own, configuration.alarms.period_seconds
+    for alarm in own_alarms:
+        if match := re.fullmatch(r"arn:aws[a-z-]*:cloudwatch:[a-z0-9-]+:\d{12}:alarm:(.+)", alarm):
+            source.refuse("alarms.own", f'must list alarm names, not ARNs. Use "{match[1]}"')
     if period % 60:  # load balancers send their metrics once a minute
-        origin.refuse("alarms.period_seconds", f"must be a multiple of 60, not {period}")
+        source.refuse("alarms.period_seconds", f"must be a multiple of 60, not {period}")
 
 
-def _check_deadline(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_deadline(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that the deadline exceeds the minutes that a deployment spends shifting traffic,
+    waiting for metrics and keeping the blue tasks."""
     deployment = configuration.deployment
     wait, deadline = deployment.minutes_after_traffic, deployment.deadline_minutes
-    moves = minutes_in_all(deployment.config)
-    compares = analysis_minutes(configuration.checks)
-    if (needed := moves + compares + wait) >= deadline:
-        origin.refuse(
+    shift = minutes_in_all(deployment.config)
+    metric_wait = analysis_minutes(configuration.checks)
+    if (needed := shift + metric_wait + wait) >= deadline:
+        source.refuse(
             "deployment.deadline_minutes",
-            f"must be more than {needed}, not {deadline}. The traffic shift takes {moves} minutes "
+            f"must be more than {needed}, not {deadline}. The traffic shift takes {shift} minutes "
             f"(deployment.config), and the old tasks then keep running for {wait} minutes "
             "(termination_wait_minutes and bake_minutes)"
-            + (f". Metric checks can take another {compares} minutes" if compares else ""),
+            + (f". Metric checks can take another {metric_wait} minutes" if metric_wait else ""),
         )

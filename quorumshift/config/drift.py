@@ -21,7 +21,8 @@ class Drift:
     deployed: Configuration | None
 
     def describe_differences(self) -> str:
-        """Name the keys that differ, without their values. Empty if the file matches."""
+        """Return a message that lists the differing keys without their values, or an empty string
+        if the file matches the stacks."""
         if self.deployed is None:
             return (
                 f"cannot confirm that the stacks have the settings in {self.file}, such as checks "
@@ -31,18 +32,24 @@ class Drift:
         return f"{self.file} differs from the deployed stacks in {and_list(keys)}" if keys else ""
 
     def describe_missing_safeguards(self, request_keys: Collection[str] = ()) -> str:
-        """Name the file's safeguards that wouldn't run, apart from those a request sets itself."""
+        """Return a message that lists the safeguards, such as checks and approvals, that the file
+        has but the stacks lack. It's empty if none is missing, or the stacks' settings are unknown.
+
+        ``request_keys`` are the deployment request's keys. Safeguards that they override are
+        ignored.
+        """
         if self.deployed is None:
             return ""
-        wanted = safeguards_of_configuration(self.written).without_overrides(request_keys)
-        missing = wanted.list_missing_from(safeguards_of_configuration(self.deployed))
+        expected = safeguards_of_configuration(self.written).without_overrides(request_keys)
+        missing = expected.list_missing_from(safeguards_of_configuration(self.deployed))
         if not missing:
             return ""
         return f"{self.file} has safeguards that the deployed stacks lack: {and_list(missing)}"
 
 
 def apply_function_settings(written: Configuration, settings: Settings) -> Configuration:
-    """Replace the keys that control a deployment with the Lambda functions' values."""
+    """Approximate the deployed configuration: take the ``written`` file, and replace the keys that
+    control a deployment with the values from a deployed Lambda function's settings."""
     deployment = replace(
         written.deployment,
         config=settings.deployment_config,

@@ -1,4 +1,8 @@
-"""Lists each key's effect, and extracts the keys that a stack update has to check."""
+"""Lists each key's *effect*, and extracts the keys that a stack update has to check.
+
+The effect says what happens to a running service when the key is edited. An edit to a *checked* key
+is refused if it would harm the tasks, and an edit to a *fixed* key is refused outright.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +21,9 @@ def list_tables() -> Iterator[tuple[str, type[Any]]]:
     """Yield each table's name and class, including the tables of servers and engines."""
     for table, (_, hint) in sections(Configuration).items():
         yield table, next(iter(typing.get_args(hint)), hint)  # a tuple, for a table that repeats
-        for name, own in rooms(table).items() if table in SELECTORS else ():
-            if own.table:
-                yield f"{table}.{name}", own.table
+        for name, extension in rooms(table).items() if table in SELECTORS else ():
+            if extension.table:
+                yield f"{table}.{name}", extension.table
 
 
 def list_effects() -> dict[str, Effect | None]:
@@ -33,7 +37,8 @@ def list_effects() -> dict[str, Effect | None]:
 
 def find_effect(name: str) -> Effect:
     """Return the effect of a key, of an entry such as ``service.environment.TZ``, or of a repeated
-    table such as ``checks``. The strictest effect of a table's keys counts."""
+    table such as ``checks``. A table has the strictest effect of its keys, which is the last in
+    ``Effect``'s order."""
     effects = [
         effect
         for key, effect in list_effects().items()
@@ -42,11 +47,11 @@ def find_effect(name: str) -> Effect:
     return max(effects, key=list(Effect).index)
 
 
-def select_checked_keys(stored: str) -> str:
-    """Reduce the JSON from ``as_stored`` to the checked and fixed keys.
+def select_checked_keys(stored_json: str) -> str:
+    """Reduce the JSON of a stack's stored configuration to the checked and fixed keys.
 
-    CloudFormation runs the update check whenever the result changes, so an edit to any other key
-    can't be blocked by it.
+    CloudFormation runs the update check only when the result changes, so the check can't block an
+    edit to any other key.
     """
     effects = list_effects()
 
@@ -55,15 +60,15 @@ def select_checked_keys(stored: str) -> str:
             key = prefix + name
             if effects.get(key) in (CHECKED, FIXED):
                 yield name, value
-            elif key not in effects and isinstance(value, dict):
+            elif key not in effects and isinstance(value, dict):  # a table of more keys
                 yield name, dict(select(value, f"{key}."))
 
-    return encode_for_template(dict(select(json.loads(stored), "")), sort_keys=True)
+    return encode_for_template(dict(select(json.loads(stored_json), "")), sort_keys=True)
 
 
-def read_checked_keys(stored: str) -> Configuration:
+def read_checked_keys(stored_json: str) -> Configuration:
     """Read a stored configuration's checked and fixed keys. All other keys get their defaults."""
-    tables = json.loads(select_checked_keys(stored))
-    origin = ConfigSource("the stack's configuration", may_be_newer=True)
-    configuration: Configuration = read_tables(Configuration, tables, origin)
+    tables = json.loads(select_checked_keys(stored_json))
+    source = ConfigSource("the stack's configuration", may_be_newer=True)
+    configuration: Configuration = read_tables(Configuration, tables, source)
     return configuration

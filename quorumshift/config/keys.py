@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from quorumshift.config.raft import Raft
     from quorumshift.config.schema import ConfigSource
 
-# Of each choice, the first word is the default.
+# Where a key takes one of these values, the first is usually its default.
 LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
 """The capabilities that a server may lack (``raft.without``)."""
 X86_64, ARM64 = ARCHITECTURES = ("x86_64", "arm64")
@@ -29,7 +29,7 @@ FROM_NODES, FROM_DATABASE = DISCOVERIES = ("ecs", "postgres")
 MANAGED, STATIC = MEMBERSHIPS = ("managed", "static")
 """Whether quorumshift changes the members (``cluster.membership``)."""
 VERIFY_FULL, TLS_OFF = TLS = ("verify-full", "off")
-"""Check certificate and name, or send everything unencrypted."""
+"""The TLS modes: verify the certificate and hostname, or send everything unencrypted."""
 
 VARIABLE = r"[A-Za-z_][A-Za-z0-9_]*"
 """The name of an environment variable."""
@@ -76,6 +76,7 @@ class KeyRule(NamedTuple):
     """The rule for a key's value, or for each item of a list or table."""
 
     least: float | None = None
+    """The minimum of a number. It's enforced only together with ``most``, the maximum."""
     most: float | None = None
     pattern: str | None = None
     """A regular expression that the whole text must match."""
@@ -84,7 +85,7 @@ class KeyRule(NamedTuple):
     choices: Callable[[], Iterable[str]] | None = None
     """Returns the allowed words, if they are known only when a file is read."""
     numbers: bool = False
-    """Whether a text may also be written as a number."""
+    """Whether an integer is accepted in place of a string."""
     names: str | None = None
     """A regular expression for the names in a table."""
     repeats: bool = False
@@ -92,31 +93,31 @@ class KeyRule(NamedTuple):
     verbatim: bool = False
     """Whether the text goes to the user's own program, and so is neither trimmed nor limited."""
     any_spaces: bool = False
-    """Whether unusual spaces inside the text are part of it, as in the name of a file."""
+    """Whether to keep unusual spaces inside the string, as in a file name."""
     dates: bool = False
-    """Whether an item may be a date of TOML, and a single item needs no list."""
+    """Whether an item may be a TOML date, and a single item may be written without a list."""
     lines: bool = False
-    """Whether a text may be written as a list of its lines."""
+    """Whether a string may be written as a list of its lines."""
     clean: Callable[[str], str] | None = None
-    """Returns the canonical form of a text, as it was typed or pasted."""
+    """Converts a string that the user typed or pasted to its canonical form."""
     check: Callable[[Any], object] | None = None
-    """Raises ``ValueError`` with the rest of a sentence that begins with the key."""
+    """Raises ``ValueError`` for an invalid value. The message is printed after the key's name."""
 
 
 class Layout(NamedTuple):
-    """What follows from the engine for one configuration."""
+    """How an engine uses load balancers, hooks and alarms with one configuration."""
 
     has_load_balancer: bool = False
     """Whether deployments use a load balancer, with two listeners and two target groups."""
     hooks_in_service: bool = False
     """Whether hooks and listener rules have been part of the ECS service since its creation."""
     brings_hooks: bool = False
-    """Whether each deployment gives the service our hooks, because no stack does."""
+    """Whether each deployment attaches our hooks to the service, because no stack does."""
     brought_alarms: list[str] | None = None
-    """The alarms that each deployment adds to those of an adopted deployment group. ``None``:
-    there is no such group."""
+    """The alarms that each deployment adds to those of an adopted deployment group, or ``None`` if
+    no group is adopted."""
     watched_alarms: list[str] | None = None
-    """The alarms that the polls read by name. ``None``: the engine lists them."""
+    """The alarms that each poll reads by name, or ``None`` if the engine lists them."""
     rule_groups: tuple[str, ...] = ()
     """The names of both target groups, if CodeDeploy uses an adopted listener. Other services may
     share that listener, so these names identify the service's rules."""
@@ -129,64 +130,75 @@ class ConfigExtension(NamedTuple):
     """The dataclass of its own table, ``[raft.<name>]`` or ``[deployment.<name>]``. Its values are
     in ``raft.options`` or ``deployment.options``, and in the functions' settings."""
     exclusive: Mapping[str, str] = MappingProxyType({})
-    """Key of a shared table → why it is refused with a kind or engine that does not list it."""
+    """The keys of shared tables that are valid only with the servers or engines that list them
+    here. Each maps to the reason that the error gives for any other server or engine."""
     defaults: Mapping[str, Any] = MappingProxyType({})
-    """Key of a shared table → its value if the file does not have it."""
+    """The defaults that this server or engine overrides in shared tables."""
     check: Callable[[Configuration, ConfigSource], None] = lambda *_: None
-    """Checks its rules for several keys together."""
+    """Checks the rules that involve several keys."""
     check_readable: Callable[[Raft, ConfigSource], None] = lambda *_: None
-    """Checks the rules without which the nodes cannot even be queried."""
+    """Checks only the settings that are needed to query the nodes."""
     plain_variables: tuple[str, ...] = ()
-    """The server's environment variables that are named like secrets, and are none."""
+    """The server's environment variables that are named like secrets, but aren't secret."""
     layout: Callable[[Configuration], Layout] = lambda _: Layout()
-    """Returns what follows from an engine."""
+    """Returns an engine's ``Layout`` for a configuration."""
     upgrade: Callable[[dict[str, Any], ConfigSource], Iterable[str]] = lambda *_: ()
-    """Adapts the tables of a file without a format to an engine's rules, and yields warnings."""
+    """Adapts a file that has no ``format`` key to the engine's current rules, and yields
+    warnings."""
     drafted: tuple[str, ...] = ()
-    """Lines of ``[raft]`` without which no draft loads. ``NAME`` stands for ``service.name``."""
+    """The lines that ``init`` must add to ``[raft]`` for its file to be valid. ``NAME`` stands for
+    ``service.name``."""
     drafted_if_managed: tuple[str, ...] = ()
-    """More of them, where one service runs all nodes."""
+    """The lines that ``init`` also adds if one service runs all nodes."""
 
 
 class Unsaid(tuple[str, ...]):
-    """An empty list as a default, which ``checked`` can tell from an empty list that was given."""
+    """An empty default that ``config.checked`` can tell apart, by identity, from an explicit
+    ``()``."""
 
 
 def key(default: Any = MISSING, *, effect: Effect | None = None, **rule: Any) -> Any:
-    """Declare a key; ``rule`` has fields of :class:`KeyRule`. Without a default it is required."""
+    """Return the dataclass field for a key, which is required unless it has a default.
+
+    ``rule`` holds the arguments for :class:`KeyRule`.
+    """
     metadata = {"rule": KeyRule(**rule), "effect": effect}
     if isinstance(default, dict):
-        frozen = MappingProxyType(dict(default))
-        return field(default_factory=lambda: frozen, metadata=metadata)
+        read_only_default = MappingProxyType(dict(default))
+        return field(default_factory=lambda: read_only_default, metadata=metadata)
     return field(default=default, metadata=metadata)
 
 
 def keyword(default: Any, **rule: Any) -> Any:
-    """Declare a key that Python gives by name only, so that released keys keep their positions."""
-    declared = key(default, **rule)
-    declared.kw_only = True
-    return declared
+    """Declare a key as a keyword-only field, so that adding it doesn't shift the positional
+    parameters of a table's public constructor."""
+    key_field = key(default, **rule)
+    key_field.kw_only = True
+    return key_field
 
 
 def keys_of(table: Any) -> dict[str, Field[Any]]:
-    """Return the keys of a table or its class, by name."""
-    return {one.name: one for one in fields(table) if "rule" in one.metadata}
+    """Return the fields of a table, or of its class, that were declared as keys, by name."""
+    return {
+        key_field.name: key_field for key_field in fields(table) if "rule" in key_field.metadata
+    }
 
 
-def rule_of(declared: Field[Any]) -> KeyRule:
-    """Return the rule of a key, with its current choices."""
-    rule: KeyRule = declared.metadata["rule"]
+def rule_of(key_field: Field[Any]) -> KeyRule:
+    """Return a key's rule, with its ``choices`` callback resolved to a pattern and a
+    description."""
+    rule: KeyRule = key_field.metadata["rule"]
     return rule._replace(**one_of(rule.choices())) if rule.choices else rule
 
 
 def one_of(words: Iterable[str]) -> dict[str, Any]:
-    """Return the rule that the value is one of these words."""
+    """Return the :class:`KeyRule` arguments that accept only these words."""
     *others, last = words
     return {"pattern": "|".join((*others, last)), "allowed": f"{', '.join(others)} or {last}"}
 
 
 def clean_host(text: str) -> str:
-    """Return a DNS name in small letters, and without the root's dot."""
+    """Return a DNS name in lower case, without a trailing dot."""
     return text.lower().removesuffix(".") or text
 
 
@@ -194,10 +206,10 @@ def check_secret(secret: str) -> None:
     """Raise ``ValueError`` if this name or ARN of a secret would fail later.
 
     AWS reads a name that ends like an ARN as an ARN (AWS Secrets Manager User Guide, "Finding a
-    secret from a partial ARN"), and access to an ARN without its end cannot be granted.
+    secret from a partial ARN"), and access to an ARN without its suffix cannot be granted.
     """
     is_arn, has_suffix = secret.startswith("arn:"), re.search(r"-[A-Za-z0-9]{6}$", secret)
-    if "rds!" in secret:  # how the names of the secrets that Amazon RDS manages begin
+    if "rds!" in secret:  # the name prefix of the secrets that Amazon RDS manages
         raise ValueError(
             "cannot be an RDS-managed secret. RDS rotates the password every seven days, and "
             "running tasks would keep the old one. Create a separate secret"

@@ -16,18 +16,18 @@ _GRPC_METHOD = re.compile(r"/[\w.]+/\w+")
 REDIRECTING_PORT = 80
 """The port of the listener that sends users from HTTP to HTTPS."""
 GRPC_HEALTH_METHOD = "/AWS.ALB/healthcheck"
-"""What the load balancer calls to check a gRPC target. No server has this method, so every server
-that runs answers it at once, also without a quorum."""
+"""The method that the load balancer calls to check a gRPC target. No server implements it, so any
+running server responds at once, even without a quorum."""
 
 
 def passes_success(codes: str) -> bool:
-    """Whether a target group's matcher, such as ``200,302`` or ``200-399``, takes a status of 200
-    to 299. It takes none below 200."""
+    """Whether a target group's health check matcher, such as ``200,302`` or ``200-399``, accepts
+    any 2xx status. A matcher can't contain codes below 200."""
     return any(int(code) < 300 for code in re.findall(r"\d+", codes))
 
 
 def passes_success_only(codes: str) -> bool:
-    """Whether a target group's matcher takes no status other than 200 to 299."""
+    """Whether a target group's health check matcher accepts only 2xx statuses."""
     return all(int(code) < 300 for code in re.findall(r"\d+", codes))
 
 
@@ -92,30 +92,30 @@ class LoadBalancer:
 
     @property
     def scheme(self) -> str:
-        """What the listeners speak: ``https`` or ``http``."""
+        """The listeners' URL scheme."""
         return "http" if self.plain_http else "https"
 
 
-def check(configuration: Configuration, origin: ConfigSource) -> None:
-    """Raise ``InvalidConfiguration`` for the first rule of this table that is broken."""
+def check(configuration: Configuration, source: ConfigSource) -> None:
+    """Raise ``InvalidConfiguration`` for the first problem in ``[load_balancer]``."""
     balancer = configuration.load_balancer
     if balancer.test_listener_port == balancer.listener_port:
-        origin.refuse(
+        source.refuse(
             "load_balancer.test_listener_port",
             f"must differ from load_balancer.listener_port ({balancer.listener_port})",
         )
     if balancer.health_timeout_seconds >= balancer.health_interval_seconds:
-        origin.refuse(
+        source.refuse(
             "load_balancer.health_timeout_seconds",
             f"must be less than load_balancer.health_interval_seconds "
             f"({balancer.health_interval_seconds}), not {balancer.health_timeout_seconds}",
         )
-    _check_paths(configuration, origin)
+    _check_paths(configuration, source)
     if balancer.grpc:
-        _check_grpc(configuration, origin)
-    _check_protocol(configuration, origin)
+        _check_grpc(configuration, source)
+    _check_protocol(configuration, source)
     if not balancer.plain_http and not balancer.host:
-        origin.refuse(
+        source.refuse(
             "load_balancer.host",
             "is missing. Set it to the hostname that clients connect to. The lifecycle hooks need "
             "it to verify the test listener's certificate, which does not cover the load "
@@ -123,53 +123,55 @@ def check(configuration: Configuration, origin: ConfigSource) -> None:
         )
     for name in ("listener_port", "test_listener_port"):
         if getattr(balancer, name) == configuration.redirecting_port:
-            origin.refuse(
+            source.refuse(
                 f"load_balancer.{name}",
                 f"cannot be {REDIRECTING_PORT} when a certificate is set, because that port "
                 "redirects HTTP requests to the production listener. Use 443",
             )
 
 
-def _check_paths(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_paths(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that the hooks and the load test have a path to request, and the health path's
+    length."""
     service = configuration.service
     if not configuration.trial_path and not service.websocket_path:
-        origin.refuse(
+        source.refuse(
             "service.trial_path",
             f"is missing. The health check uses port {service.health[0]}, so the lifecycle hooks "
             f"have no path to test on port {service.port}. Set service.trial_path or "
             "service.websocket_path",
         )
     if configuration.trial.requests and not configuration.trial_path:
-        origin.refuse(
+        source.refuse(
             "trial.requests", "requires service.trial_path, the HTTP path to send the requests to"
         )
     if len(service.health_path) > 1024:  # Elastic Load Balancing's limit
-        origin.refuse("service.health_path", "must be at most 1,024 characters long")
+        source.refuse("service.health_path", "must be at most 1,024 characters long")
 
 
-def _check_grpc(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_grpc(configuration: Configuration, source: ConfigSource) -> None:
     """Check the limits in the Elastic Load Balancing User Guide, "Considerations for the gRPC
     protocol version"."""
     balancer, service = configuration.load_balancer, configuration.service
     if balancer.plain_http or not (balancer.certificate or configuration.adopt.test_listener):
-        origin.refuse(
+        source.refuse(
             "load_balancer.grpc",
             "requires load_balancer.certificate and cannot be used with plain_http, because AWS "
             "forwards gRPC only from HTTPS listeners. If you have no certificate, set "
             "load_balancer.internal and discovery.cloud_map so that gRPC clients can connect "
             "directly to the tasks",
         )
-    why = (
+    problem = (
         "cannot be used with load_balancer.grpc, because the load balancer rejects HTTP/1.1 "
         "requests with status 464"
     )
     if service.websocket_path:
-        origin.refuse("service.websocket_path", f"{why}. Remove the key")
-    for number, own in enumerate(configuration.checks, 1):
-        if own.path:
-            origin.refuse(f"checks[{number}].path", f"{why}. Use a `function` check instead")
+        source.refuse("service.websocket_path", f"{problem}. Remove the key")
+    for number, custom_check in enumerate(configuration.checks, 1):
+        if custom_check.path:
+            source.refuse(f"checks[{number}].path", f"{problem}. Use a `function` check instead")
     if not _GRPC_METHOD.fullmatch(configuration.trial_path):
-        origin.refuse(
+        source.refuse(
             "service.trial_path",
             "must be a gRPC method such as /package.Service/Method when load_balancer.grpc is "
             f'set, not "{service.trial_path}". Remove the key to use the standard gRPC health '
@@ -177,23 +179,24 @@ def _check_grpc(configuration: Configuration, origin: ConfigSource) -> None:
         )
 
 
-def _check_protocol(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_protocol(configuration: Configuration, source: ConfigSource) -> None:
+    """Require either a certificate or ``plain_http``, unless both listeners are adopted."""
     balancer = configuration.load_balancer
-    where = "load_balancer.certificate"
+    key_path = "load_balancer.certificate"
     if balancer.certificate and balancer.plain_http:
-        origin.refuse(
-            where, "cannot be combined with plain_http = true. Remove one of the two keys"
+        source.refuse(
+            key_path, "cannot be combined with plain_http = true. Remove one of the two keys"
         )
-    if configuration.adopt.test_listener:
+    if configuration.adopt.test_listener:  # implies an adopted production listener
         if balancer.certificate:
-            origin.refuse(
-                where,
+            source.refuse(
+                key_path,
                 "has no effect, because both listeners are adopted and keep their own "
                 "certificates. Remove the key",
             )
     elif not balancer.certificate and not balancer.plain_http:
-        origin.refuse(
-            where,
+        source.refuse(
+            key_path,
             "is missing. Set it to the ARN of an AWS Certificate Manager certificate in the load "
             "balancer's region. To use unencrypted HTTP, which can be read or modified in "
             "transit, set load_balancer.plain_http = true",

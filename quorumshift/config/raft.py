@@ -1,7 +1,8 @@
-"""Declares and checks the tables about the Raft cluster.
+"""Declares and checks ``[raft]``, ``[discovery]`` and ``[database]``.
 
-Some of these keys serve one server kind only, and are declared here because they are released
-parameters of these classes. The kind's own ``config`` module claims them and has their rules.
+Some keys apply to only one kind of server, but are declared here because they're public parameters
+of these classes. That server's ``config`` module lists them as ``exclusive``, and checks them.
+``counts_votes`` is true for every server except a declared one, whose voters are unknown.
 """
 
 from __future__ import annotations
@@ -42,12 +43,12 @@ if TYPE_CHECKING:
 
 _SHARED_PORTS = {("raft.port", "service.port"), ("raft.bootstrap_port", "raft.recovery_port")}
 """The pairs of keys that may name the same port."""
-_POLICY = Policy()
+_DEFAULTS = Policy()
 STATIC_NEEDS = (
     'static membership (set deployment.engine = "rolling", list one service per node in '
     'cluster.services, and do not set cluster.membership = "managed")'
 )
-"""How a server that can only be read is deployed."""
+"""The part of an error that explains how to deploy a server whose members we can't change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,33 +125,33 @@ class Raft:
     """The environment variable that keeps a new node from making itself a voter, if your server
     needs one. For example, ``AUTO_PROMOTE=false``. quorumshift rejects any revision that doesn't
     have this setting."""
-    # A key without a docstring has it in Policy.
-    tolerance: int = key(_POLICY.tolerance, effect=SAFE, least=0, most=4)
-    minimum_voters: int = key(_POLICY.minimum_voters, effect=SAFE, least=1, most=9)
+    # The keys without a docstring are documented in Policy.
+    tolerance: int = key(_DEFAULTS.tolerance, effect=SAFE, least=0, most=4)
+    minimum_voters: int = key(_DEFAULTS.minimum_voters, effect=SAFE, least=1, most=9)
     voters: str = key(
-        _POLICY.voters,
+        _DEFAULTS.voters,
         effect=SAFE,
         pattern="all|odd|[1-9]",
         allowed='"all", "odd" or 1 to 9',
         numbers=True,
         clean=str.lower,
     )
-    trailing_entries: int = key(_POLICY.trailing_entries, effect=SAFE, least=0, most=1_000_000)
+    trailing_entries: int = key(_DEFAULTS.trailing_entries, effect=SAFE, least=0, most=1_000_000)
     stabilisation_seconds: float = key(
-        _POLICY.stabilisation_seconds, effect=SAFE, least=0, most=300
+        _DEFAULTS.stabilisation_seconds, effect=SAFE, least=0, most=300
     )
     settle_deadline_seconds: float = key(
-        _POLICY.settle_deadline_seconds, effect=SAFE, least=1, most=600
+        _DEFAULTS.settle_deadline_seconds, effect=SAFE, least=1, most=600
     )
     lock_minutes: int = key(
-        _POLICY.lock_minutes, effect=SAFE, least=1, most=2880, allowed="60 to 2,880"
+        _DEFAULTS.lock_minutes, effect=SAFE, least=1, most=2880, allowed="60 to 2,880"
     )
-    bake_before_majority: bool = key(_POLICY.bake_before_majority, effect=SAFE)
-    allow_unlocked: bool = key(_POLICY.allow_unlocked, effect=SAFE)
-    allow_inferred: bool = key(_POLICY.allow_inferred, effect=SAFE)
-    drain_connections: int = key(_POLICY.drain_connections, effect=SAFE, least=0, most=1_000_000)
-    drain_minutes: int = key(_POLICY.drain_minutes, effect=SAFE, least=0, most=30)
-    reconcile: bool = key(_POLICY.reconcile, effect=CHECKED)
+    bake_before_majority: bool = key(_DEFAULTS.bake_before_majority, effect=SAFE)
+    allow_unlocked: bool = key(_DEFAULTS.allow_unlocked, effect=SAFE)
+    allow_inferred: bool = key(_DEFAULTS.allow_inferred, effect=SAFE)
+    drain_connections: int = key(_DEFAULTS.drain_connections, effect=SAFE, least=0, most=1_000_000)
+    drain_minutes: int = key(_DEFAULTS.drain_minutes, effect=SAFE, least=0, most=30)
+    reconcile: bool = key(_DEFAULTS.reconcile, effect=CHECKED)
     snapshot_days: int = key(0, effect=SAFE, least=0, most=3650)
     """Saves a snapshot of the cluster's data before each deployment, and keeps it for this many
     days. If it's 0, no snapshots are saved. Lowering it also expires existing snapshots sooner."""
@@ -165,29 +166,30 @@ class Raft:
 
     @property
     def daily_snapshot_days(self) -> int:
-        """For how long daily snapshots are kept; 0: none is saved."""
+        """How long daily snapshots are kept, or 0 if they're turned off."""
         return self.snapshot_days if self.snapshot_daily else 0
 
     @property
     def recovery_ports(self) -> tuple[int, ...]:
-        """``recovery_port``, if there is one."""
+        """``recovery_port`` as a tuple, which is empty if the tasks have no recovery API."""
         return (self.recovery_port,) if self.recovery_port else ()
 
     @property
     def control_ports(self) -> tuple[int, ...]:
-        """``recovery_port`` and ``bootstrap_port``, each once: only the functions may reach
-        them."""
+        """The ports of the recovery and bootstrap APIs, which only the Lambda functions may
+        reach."""
         return tuple(sorted({self.recovery_port, self.bootstrap_port} - {0}))
 
     @property
     def admin_api(self) -> Mapping[str, str] | None:
-        """``http``, if there is such a table."""
+        """The ``[raft.http]`` table that describes the server's admin API, or ``None`` if it's
+        empty."""
         return dict(self.http) or None
 
     @property
     def policy(self) -> Policy:
-        """The keys on which the handover's decisions depend."""
-        return Policy(**{one.name: getattr(self, one.name) for one in fields(Policy)})
+        """The safety rules for handovers, copied from the keys with the same names."""
+        return Policy(**{setting.name: getattr(self, setting.name) for setting in fields(Policy)})
 
 
 @dataclass(frozen=True, slots=True)
@@ -255,63 +257,71 @@ class Database:
 
     @property
     def certificates(self) -> str:
-        """The file with the authorities to trust; empty when it is not needed."""
+        """The path of the CA file, or an empty string if there is none or TLS is off."""
         return self.ca_file if self.tls == TLS[0] else ""
 
     @property
     def secret_of_functions(self) -> str:
-        """The secret that the functions sign in with."""
+        """The secret with which the Lambda functions connect to the database."""
         return self.reader_secret or self.secret
 
 
-def check(configuration: Configuration, origin: ConfigSource) -> None:
-    """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
-    _check_membership(configuration, origin)
-    _check_policy(configuration, origin)
-    _check_connections(configuration, origin)
-    _check_database(configuration, origin)
-    _check_snapshots(configuration, origin)
+def check(configuration: Configuration, source: ConfigSource) -> None:
+    """Raise ``InvalidConfiguration`` for the first problem in this module's tables."""
+    _check_membership(configuration, source)
+    _check_policy(configuration, source)
+    _check_connections(configuration, source)
+    _check_database(configuration, source)
+    _check_snapshots(configuration, source)
 
 
-def _check_membership(configuration: Configuration, origin: ConfigSource) -> None:
-    kind = choices.kind_rules(configuration.raft.dialect)
-    static = configuration.membership == STATIC and not configuration.layout.has_load_balancer
-    if not (kind.counts_votes or static):
-        needs = 'Set deployment.engine = "rolling", and do not set cluster.membership = "managed"'
-        origin.refuse("raft.dialect", f'"{kind.name}" does not support membership changes. {needs}')
-    if not kind.full_capabilities.removal and not static:
-        origin.refuse(
+def _check_membership(configuration: Configuration, source: ConfigSource) -> None:
+    """Require a guard with static membership if quorumshift can't change the server's members."""
+    server = choices.kind_rules(configuration.raft.dialect)
+    is_static_guard = (
+        configuration.membership == STATIC and not configuration.layout.has_load_balancer
+    )
+    if not (server.counts_votes or is_static_guard):
+        advice = 'Set deployment.engine = "rolling", and do not set cluster.membership = "managed"'
+        source.refuse(
+            "raft.dialect", f'"{server.name}" does not support membership changes. {advice}'
+        )
+    if not server.full_capabilities.removal and not is_static_guard:
+        source.refuse(
             "raft.dialect",
-            f'"{kind.name}" does not support membership changes, so it requires {STATIC_NEEDS}',
+            f'"{server.name}" does not support membership changes, so it requires {STATIC_NEEDS}',
         )
 
 
-def _check_snapshots(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_snapshots(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject ``snapshot_daily`` without ``snapshot_days``, which only some servers support."""
     raft = configuration.raft
     if not raft.snapshot_daily or raft.snapshot_days:
         return
-    why = "requires raft.snapshot_days. Add snapshot_days = 30, or remove this key"
+    problem = "requires raft.snapshot_days. Add snapshot_days = 30, or remove this key"
     if "raft.snapshot_days" not in choices.kind_rules(raft.dialect).own_keys.exclusive:
-        why = "is not supported for this server. Use the server's own backup tool"
-    origin.refuse("raft.snapshot_daily", why)
+        problem = "is not supported for this server. Use the server's own backup tool"
+    source.refuse("raft.snapshot_daily", problem)
 
 
-def _check_policy(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_policy(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that the cluster is large enough for the safety rules, and that locks last long
+    enough."""
     count, raft = configuration.service.desired_count, configuration.raft
-    counted = choices.kind_rules(raft.dialect).counts_votes
-    if counted and raft.minimum_voters > count:
-        origin.refuse(
+    counts_votes = choices.kind_rules(raft.dialect).counts_votes
+    if counts_votes and raft.minimum_voters > count:
+        source.refuse(
             "raft.minimum_voters",
             f"must be at most service.desired_count ({count}), not {raft.minimum_voters}",
         )
-    if counted and raft.tolerance > (count - 1) // 2:
-        origin.refuse(
+    if counts_votes and raft.tolerance > (count - 1) // 2:
+        source.refuse(
             "raft.tolerance",
             f"must be at most {(count - 1) // 2}, not {raft.tolerance}. A cluster of {count} "
             "voters cannot tolerate more failures than that",
         )
     if (minutes := raft.lock_minutes) < SHORTEST_MINUTES:
-        origin.refuse(
+        source.refuse(
             "raft.lock_minutes",
             f"must be {SHORTEST_MINUTES} to 2,880, not {minutes}. If the vote handover crashes, "
             "nothing renews the locks for up to an hour, so shorter locks could expire and leave "
@@ -319,39 +329,41 @@ def _check_policy(configuration: Configuration, origin: ConfigSource) -> None:
         )
 
 
-def _check_connections(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_connections(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject conflicting ports, except for a declared server, and a ``tls_name`` without TLS."""
     service, raft = configuration.service, configuration.raft
-    taken = {service.health[0]: "service.health_port", service.port: "service.port"}
+    keys_by_port = {service.health[0]: "service.health_port", service.port: "service.port"}
     for name in ("port", "peer_port", "recovery_port", "bootstrap_port"):
-        where, port = f"raft.{name}", getattr(raft, name)
+        key_path, port = f"raft.{name}", getattr(raft, name)
         if (
             port
-            and port in taken
+            and port in keys_by_port
             and configuration.counts_votes
-            and (where, taken[port]) not in _SHARED_PORTS
+            and (key_path, keys_by_port[port]) not in _SHARED_PORTS
         ):
-            origin.refuse(where, f"must differ from {taken[port]} (both are {port})")
-        taken[port] = where
+            source.refuse(key_path, f"must differ from {keys_by_port[port]} (both are {port})")
+        keys_by_port[port] = key_path
     if raft.tls_name and raft.tls == TLS_OFF:
-        origin.refuse("raft.tls_name", f'has no effect unless raft.tls = "{VERIFY_FULL}"')
+        source.refuse("raft.tls_name", f'has no effect unless raft.tls = "{VERIFY_FULL}"')
 
 
-def _check_database(configuration: Configuration, origin: ConfigSource) -> None:
-    """Check what holds with every server kind: any container may get variables from a database."""
+def _check_database(configuration: Configuration, source: ConfigSource) -> None:
+    """Check the database's secret and CA file. This applies to every kind of server, because any
+    container may get environment variables from the secret."""
     database = configuration.database
     if database.environment and not database.secret:
-        origin.refuse("database.environment", "requires database.secret, which supplies its values")
+        source.refuse("database.environment", "requires database.secret, which supplies its values")
     if not (file := database.certificates):
         return
     try:
         read_certificates(Path(file))
     except NoSuchFile:
-        origin.refuse(
+        source.refuse(
             "database.ca_file",
             f"points to {file}, which does not exist. Save the database's CA certificates there "
             "in PEM format, or remove the key to use the system's trusted CAs",
         )
     except BadFile as error:
-        origin.refuse(
+        source.refuse(
             "database.ca_file", f"points to {file}, which cannot be used: {error.located}"
         )

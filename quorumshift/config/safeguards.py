@@ -1,4 +1,8 @@
-"""Extracts the safeguards from a configuration, or from a Lambda function's settings."""
+"""Extracts the *safeguards* from a configuration, or from a Lambda function's settings.
+
+Safeguards are the settings that protect a deployment, such as checks, approvals and freezes.
+Comparing them reveals any that a file has but the deployed stacks lack.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,10 @@ if TYPE_CHECKING:
 def safeguards_of_settings(settings: Settings) -> Safeguards:
     """Return the deployed safeguards, except for the alarms, which the settings don't list."""
     return Safeguards(
-        steps={step.name: _hash(step) for step in settings.checks if step.is_pre_deploy},
-        checks={check.name: _hash(check) for check in settings.checks if not check.is_pre_deploy},
+        steps={step.name: _hash_check(step) for step in settings.checks if step.is_pre_deploy},
+        checks={
+            check.name: _hash_check(check) for check in settings.checks if not check.is_pre_deploy
+        },
         approve=settings.approve,
         irreversible=settings.irreversible,
         freeze=tuple(filter(None, settings.freezes.split("; "))),
@@ -41,9 +47,9 @@ def safeguards_of_configuration(configuration: Configuration) -> Safeguards:
     )
 
 
-def _hash(check: OwnCheck) -> str:
-    """Hash a check without its timeout. Defaults are left out too, so that an action and stacks
-    from different releases still agree after a key is added."""
+def _hash_check(check: OwnCheck) -> str:
+    """Hash a check's definition without its timeout. Defaults are left out too, so that the GitHub
+    action and stacks from different releases still agree after a key is added."""
     defaults = to_json(OwnCheck("", seconds=check.seconds))
     values = {key: value for key, value in to_json(check).items() if value != defaults[key]}
     return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]

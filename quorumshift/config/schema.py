@@ -1,10 +1,11 @@
 """Reads TOML tables into the dataclasses that ``config.keys`` declares.
 
-Every error names file, line, key, the value and what is allowed. ``tomllib`` reports no positions,
-so the line of a key is found by searching the text.
+Every error names the file, line, key, value and what is allowed. ``tomllib`` reports no positions,
+so a key's line is found by searching the text. A *key path* is a dotted name, such as ``raft.port``
+or ``checks[2].name``.
 
-Spaces around a value and the case of a fixed word carry no meaning. What goes to the user's own
-program, its variables and commands, stays as it is.
+Spaces around a value are ignored, and so is the case of a choice such as ``verify-full``.
+*Verbatim* values, such as the variables and commands for the user's own program, aren't changed.
 """
 
 from __future__ import annotations
@@ -29,14 +30,13 @@ from quorumshift.files import MOST_LEVELS, plain_spaces
 
 SELECTORS = {"raft": "dialect", "deployment": "engine"}
 """Table → its key that selects a server kind or an engine."""
-_WORDS = {str: "a string", int: "an integer", float: "a number", bool: "true or false"}
+_TYPE_DESCRIPTIONS = {str: "a string", int: "an integer", float: "a number", bool: "true or false"}
 MOST_CHARACTERS = 4096
 """The limit for a value, except for the container's variables and commands."""
 MOST_ITEMS = 1000
-"""The limit for a list."""
 _HEADER = re.compile(r"\s*+\[(\[?)([^\[\]]++)\]\]?\s*+(#.*)?$")
-_PART = r"""(?:[A-Za-z0-9_-]++|"[^"]*+"|'[^']*+')"""
-_KEY = re.compile(rf"\s*+({_PART}(?:\s*+\.\s*+{_PART})*+)\s*+=")
+_KEY_PART = r"""(?:[A-Za-z0-9_-]++|"[^"]*+"|'[^']*+')"""
+_KEY = re.compile(rf"\s*+({_KEY_PART}(?:\s*+\.\s*+{_KEY_PART})*+)\s*+=")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,213 +46,255 @@ class ConfigSource:
     path: str
     text: str = ""
     overridden: frozenset[str] = frozenset()
-    """The keys that were given as options."""
+    """The keys that were set by command-line options instead of the file."""
     has_format: bool = False
-    """They are from a file that names its format, so it is newer than 0.1.0."""
+    """Whether the file has a ``format`` key, which means that it's newer than 0.1.0."""
     may_be_newer: bool = False
-    """A program has written them, perhaps a later release. So an unknown key is no mistake."""
+    """Whether a later release may have stored these values, so that unknown keys must be
+    ignored."""
 
-    def refuse(self, dotted: str, problem: str) -> NoReturn:
-        """Raise ``InvalidConfiguration`` with the position of ``table.key`` or ``table``."""
-        given = {dotted, dotted.partition("[")[0]}
-        if any(each in given or each.startswith(f"{dotted}.") for each in self.overridden):
-            raise InvalidConfiguration(f"{dotted} (set by an option) {problem}")
-        name = dotted if len(dotted) <= 200 else dotted[:197] + "..."
-        raise InvalidConfiguration(f"{self.place(dotted)}: {name} {problem}")
+    def refuse(self, key_path: str, problem: str) -> NoReturn:
+        """Raise ``InvalidConfiguration`` for a key or table, with its file and line. If an option
+        set the key or any part of the table, the message says so instead."""
+        paths = {key_path, key_path.partition("[")[0]}
+        if any(
+            override in paths or override.startswith(f"{key_path}.") for override in self.overridden
+        ):
+            raise InvalidConfiguration(f"{key_path} (set by an option) {problem}")
+        name = key_path if len(key_path) <= 200 else key_path[:197] + "..."
+        raise InvalidConfiguration(f"{self.place(key_path)}: {name} {problem}")
 
-    def place(self, dotted: str) -> str:
+    def place(self, key_path: str) -> str:
         """Return ``file:line`` of a key, or of its table if the key is missing, or the file."""
-        lines = dict(_positions(self.text))
-        wanted = dotted.split(".")[:MOST_LEVELS]
-        while wanted:
-            if line := lines.get(".".join(wanted)):
+        lines = dict(_find_key_lines(self.text))
+        parts = key_path.split(".")[:MOST_LEVELS]
+        while parts:
+            if line := lines.get(".".join(parts)):
                 return f"{self.path}:{line}"
-            wanted.pop()
+            parts.pop()
         return self.path
 
 
-def _positions(text: str) -> Iterator[tuple[str, int]]:
-    """Yield each key or table with its line, counting from 1. Text inside a multi-line string is
-    skipped. Several tables of one name are ``name[1]``, ``name[2]`` and so on."""
+def _find_key_lines(text: str) -> Iterator[tuple[str, int]]:
+    """Yield each key path or table name with its line number, skipping multi-line strings.
+
+    The entries of an array of tables are named ``name[1]``, ``name[2]`` and so on.
+    """
     table = ""
-    several: Counter[str] = Counter()
-    closing = ""
+    table_counts: Counter[str] = Counter()
+    open_quotes = ""
     for number, line in enumerate(text.split("\n"), 1):
-        if closing:
-            closing = "" if closing in line else closing
+        if open_quotes:
+            open_quotes = "" if open_quotes in line else open_quotes
             continue
         if line.lstrip().startswith("#"):
             continue
         if header := _HEADER.match(line):
-            table = _plain(header[2])
+            table = _unquote_key_path(header[2])
             yield table, number
-            if header[1]:
-                several[table] += 1
-                table = f"{table}[{several[table]}]"
+            if header[1]:  # a second bracket, as in [[checks]]
+                table_counts[table] += 1
+                table = f"{table}[{table_counts[table]}]"
                 yield table, number
-        elif found := _KEY.match(line):
-            yield f"{table}.{_plain(found[1])}".lstrip("."), number
+        elif match := _KEY.match(line):
+            yield f"{table}.{_unquote_key_path(match[1])}".lstrip("."), number
         for quotes in ('"""', "'''"):
             if line.count(quotes) % 2:
-                closing = quotes
+                open_quotes = quotes
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     """Return a value nearly as TOML writes it, shortened to one line."""
     text = one_line(json.dumps(value, default=str, ensure_ascii=False))
     return text if len(text) <= 60 else text[:57] + "..."
 
 
-def _plain(dotted: str) -> str:
-    return ".".join(part.strip().strip("\"'") for part in dotted.split("."))
+def _unquote_key_path(key_path: str) -> str:
+    return ".".join(part.strip().strip("\"'") for part in key_path.split("."))
 
 
 def rooms(table: str) -> dict[str, ConfigExtension]:
-    """Return name → keys of each server kind (``raft``) or each engine (``deployment``)."""
+    """Return the additional keys and rules of each server kind (for the ``raft`` table) or each
+    engine (for ``deployment``), by name."""
     if table == "raft":
         return {name: choices.kind_rules(name).own_keys for name in choices.SERVERS}
     return {name: choices.engine_keys(name) for name in choices.ENGINES}
 
 
-def read_tables(kind: Any, tables: Mapping[str, Any], origin: ConfigSource) -> Any:
-    """Build ``kind``, a dataclass with one dataclass for each table, or a tuple of them."""
-    known = sections(kind)
+def read_tables(root_class: Any, tables: Mapping[str, Any], source: ConfigSource) -> Any:
+    """Build ``root_class``, a dataclass with a field for each table, from the parsed TOML."""
+    known_tables = sections(root_class)
     for name in tables:
-        if name not in known and not origin.may_be_newer:
-            origin.refuse(name, f"is not a known table. Valid tables: {', '.join(known)}")
-    return kind(
+        if name not in known_tables and not source.may_be_newer:
+            source.refuse(name, f"is not a known table. Valid tables: {', '.join(known_tables)}")
+    return root_class(
         **{
-            field: read_section(section, name, tables, origin)
-            for name, (field, section) in known.items()
+            field: read_section(section_type, name, tables, source)
+            for name, (field, section_type) in known_tables.items()
         }
     )
 
 
-def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: ConfigSource) -> Any:
-    """Build ``kind`` from the table of this name."""
-    if typing.get_origin(kind) is not tuple:
-        return _read_table(kind, name, tables.get(name, {}), origin)
-    several = tables.get(name, [])
-    if not isinstance(several, list) or not all(isinstance(each, dict) for each in several):
-        origin.refuse(name, f"must be an array of tables ([[{name}]]), not {_shown(several)}")
-    _check_length(several, name, origin)
-    (item, _) = typing.get_args(kind)
+def read_section(
+    section_type: Any, name: str, tables: Mapping[str, Any], source: ConfigSource
+) -> Any:
+    """Read the table ``name`` into a dataclass, or an array of tables into a tuple of
+    dataclasses."""
+    if typing.get_origin(section_type) is not tuple:
+        return _read_table(section_type, name, tables.get(name, {}), source)
+    entries = tables.get(name, [])
+    if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
+        source.refuse(
+            name, f"must be an array of tables ([[{name}]]), not {_format_value(entries)}"
+        )
+    _check_list_length(entries, name, source)
+    (table_class, _) = typing.get_args(section_type)
     return tuple(
-        _read_table(item, f"{name}[{number}]", values, origin)
-        for number, values in enumerate(several, 1)
+        _read_table(table_class, f"{name}[{number}]", values, source)
+        for number, values in enumerate(entries, 1)
     )
 
 
 @functools.cache
-def sections(kind: type[Any]) -> Mapping[str, tuple[str, Any]]:
-    """Return table → its field's name and type. A table that may repeat has a tuple as its type."""
-    hints = typing.get_type_hints(kind)
+def sections(root_class: type[Any]) -> Mapping[str, tuple[str, Any]]:
+    """Map each table's name to its field's name and type. An array of tables has a tuple type."""
+    hints = typing.get_type_hints(root_class)
     return {
         field.metadata.get("table", field.name): (field.name, hints[field.name])
-        for field in dataclasses.fields(kind)
+        for field in dataclasses.fields(root_class)
     }
 
 
 @functools.cache
 def key_types(table: type[Any]) -> Mapping[str, Any]:
-    """Return key → the type of its value. ``None`` is only a default: TOML cannot write it."""
+    """Map each key to its type. ``X | None`` becomes ``X``, because TOML can't express ``None``."""
     return {
         name: typing.get_args(hint)[0] if isinstance(hint, types.UnionType) else hint
         for name, hint in typing.get_type_hints(table).items()
     }
 
 
-def _read_table(kind: Any, table: str, values: Any, origin: ConfigSource) -> Any:
+def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource) -> Any:
+    """Validate a table's values, and build its dataclass.
+
+    ``[raft]`` and ``[deployment]`` may contain a subtable for the selected server or engine, such
+    as ``[raft.vault]``, which is read into the ``options`` field. Any other's subtable is rejected.
+    """
     if not isinstance(values, dict):
-        origin.refuse(table, f"must be a table ([{table}]), not {_shown(values)}")
-    hints, keys, read = key_types(kind), keys_of(kind), {}
-    own_tables = {}
+        source.refuse(table, f"must be a table ([{table}]), not {_format_value(values)}")
+    hints, keys, arguments = key_types(table_class), keys_of(table_class), {}
+    subtables = {}
     if table in SELECTORS:
-        own_tables = {name: own.table for name, own in rooms(table).items() if own.table}
-    known = [*keys, *own_tables]
+        subtables = {
+            name: subtable_class.table
+            for name, subtable_class in rooms(table).items()
+            if subtable_class.table
+        }
+    known_names = [*keys, *subtables]
     for name in values:
-        if name not in known and not origin.may_be_newer:
-            origin.refuse(
+        if name not in known_names and not source.may_be_newer:
+            source.refuse(
                 f"{table}.{name}",
-                f"is not a known key. Valid keys in [{table}]: {', '.join(known)}",
+                f"is not a known key. Valid keys in [{table}]: {', '.join(known_names)}",
             )
-    for name, entry in keys.items():
-        dotted, rule = f"{table}.{name}", rule_of(entry)
+    for name, key_field in keys.items():
+        key_path, rule = f"{table}.{name}", rule_of(key_field)
         if name in values:
-            read[name] = _read(hints[name], rule, values[name], dotted, origin)
-        elif entry.default is dataclasses.MISSING and entry.default_factory is dataclasses.MISSING:
-            allowed = rule.allowed or _WORDS.get(hints[name], "a list or a table")
-            origin.refuse(dotted, f"is missing from [{table}]. It must be {allowed}")
+            arguments[name] = _read_value(hints[name], rule, values[name], key_path, source)
+        elif (
+            key_field.default is dataclasses.MISSING
+            and key_field.default_factory is dataclasses.MISSING
+        ):
+            allowed = rule.allowed or _TYPE_DESCRIPTIONS.get(hints[name], "a list or a table")
+            source.refuse(key_path, f"is missing from [{table}]. It must be {allowed}")
     if selector := SELECTORS.get(table):
-        chosen = read.get(selector, keys[selector].default)
+        selected_name = arguments.get(selector, keys[selector].default)
         for name in rooms(table):
-            if name != chosen and values.get(name):
-                origin.refuse(f"{table}.{name}", f'requires {table}.{selector} = "{name}"')
-        if own := own_tables.get(chosen):
-            read["options"] = _read_table(own, f"{table}.{chosen}", values.get(chosen, {}), origin)
-    return kind(**read)
+            if name != selected_name and values.get(name):
+                source.refuse(f"{table}.{name}", f'requires {table}.{selector} = "{name}"')
+        if extension := subtables.get(selected_name):
+            arguments["options"] = _read_table(
+                extension, f"{table}.{selected_name}", values.get(selected_name, {}), source
+            )
+    return table_class(**arguments)
 
 
-def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: ConfigSource) -> Any:
-    if typing.get_origin(kind) is tuple:
-        return _read_list(rule, value, dotted, origin)
-    if typing.get_origin(kind) is not None:
-        return _read_mapping(typing.get_args(kind)[1], rule, value, dotted, origin)
+def _read_value(
+    value_type: Any, rule: KeyRule, value: Any, key_path: str, source: ConfigSource
+) -> Any:
+    """Check a TOML value against its key's type and rule, and return it in canonical form."""
+    if typing.get_origin(value_type) is tuple:
+        return _read_list(rule, value, key_path, source)
+    if typing.get_origin(value_type) is not None:  # Mapping is the only other generic type
+        return _read_mapping(typing.get_args(value_type)[1], rule, value, key_path, source)
     if rule.lines and isinstance(value, list | str):
         lines = value.strip().splitlines() if isinstance(value, str) else value
         return "\n".join(
-            _read_list(rule._replace(allowed="a single-line check"), lines, dotted, origin)
+            _read_list(rule._replace(allowed="a single-line check"), lines, key_path, source)
         )
-    if type(value) is int and (kind is float or rule.numbers):
-        value = kind(value)
-    if type(value) is not kind:
-        origin.refuse(dotted, f"must be {_WORDS[kind]}, not {_shown(value)}")
-    if kind is str:
-        value = kind(_text(rule, value, dotted, origin))
+    if type(value) is int and (value_type is float or rule.numbers):
+        value = value_type(value)
+    if type(value) is not value_type:
+        source.refuse(
+            key_path, f"must be {_TYPE_DESCRIPTIONS[value_type]}, not {_format_value(value)}"
+        )
+    if value_type is str:
+        value = value_type(_normalize_text(rule, value, key_path, source))
     if rule.pattern is not None and not re.fullmatch(rule.pattern, str(value)):
-        origin.refuse(dotted, f"must be {rule.allowed or rule.pattern}, not {_shown(value)}")
+        source.refuse(
+            key_path, f"must be {rule.allowed or rule.pattern}, not {_format_value(value)}"
+        )
     low, high = rule.least, rule.most
     if low is not None and high is not None and not low <= value <= high:
         allowed = rule.allowed or f"between {low:,} and {high:,}"
-        origin.refuse(dotted, f"must be {allowed}, not {_shown(value)}")
+        source.refuse(key_path, f"must be {allowed}, not {_format_value(value)}")
     return value
 
 
-def _read_list(rule: KeyRule, value: Any, dotted: str, origin: ConfigSource) -> tuple[str, ...]:
+def _read_list(rule: KeyRule, value: Any, key_path: str, source: ConfigSource) -> tuple[str, ...]:
     """Read a list of strings. The rule applies to each of them."""
-    wanted = f"Each item must be {rule.allowed or rule.pattern}"
+    requirement = f"Each item must be {rule.allowed or rule.pattern}"
     if rule.dates:
-        listed = value if isinstance(value, list) else [value]
-        value = [str(one) if type(one) is datetime.date else one for one in listed]
+        raw_items = value if isinstance(value, list) else [value]
+        value = [str(item) if type(item) is datetime.date else item for item in raw_items]
     if not isinstance(value, list):
-        origin.refuse(dotted, f"must be a list of strings, not {_shown(value)}. {wanted}")
-    _check_length(value, dotted, origin)
-    items = [_text(rule, one, dotted, origin) if isinstance(one, str) else one for one in value]
+        source.refuse(
+            key_path, f"must be a list of strings, not {_format_value(value)}. {requirement}"
+        )
+    _check_list_length(value, key_path, source)
+    items = [
+        _normalize_text(rule, item, key_path, source) if isinstance(item, str) else item
+        for item in value
+    ]
     for item in items:
         if not isinstance(item, str) or not re.fullmatch(rule.pattern or ".*", item):
-            origin.refuse(dotted, f"has an invalid item, {_shown(item)}. {wanted}")
-        # Two spellings of one item are no mistake.
+            source.refuse(key_path, f"has an invalid item, {_format_value(item)}. {requirement}")
+        # Count in the raw list, so that two spellings of one item are merged instead of rejected.
         if not rule.repeats and value.count(item) > 1:
-            origin.refuse(dotted, f"lists {_shown(item)} more than once")
+            source.refuse(key_path, f"lists {_format_value(item)} more than once")
     return tuple(items if rule.repeats else dict.fromkeys(items))
 
 
-def _check_length(items: list[Any], dotted: str, origin: ConfigSource) -> None:
+def _check_list_length(items: list[Any], key_path: str, source: ConfigSource) -> None:
     if len(items) > MOST_ITEMS:
-        origin.refuse(dotted, f"can have at most {MOST_ITEMS:,} items, but has {len(items):,}")
+        source.refuse(key_path, f"can have at most {MOST_ITEMS:,} items, but has {len(items):,}")
 
 
-def _text(rule: KeyRule, text: str, dotted: str, origin: ConfigSource) -> str:
-    """Return the canonical form. The length is checked first, so that no pattern takes long."""
+def _normalize_text(rule: KeyRule, text: str, key_path: str, source: ConfigSource) -> str:
+    """Reject a string that is too long or has forbidden characters, and return its canonical form.
+
+    The length is checked first, so that no regular expression runs for long.
+    """
     if len(text) > MOST_CHARACTERS and not rule.verbatim:
-        origin.refuse(
-            dotted, f"can have at most {MOST_CHARACTERS:,} characters, but has {len(text):,}"
+        source.refuse(
+            key_path, f"can have at most {MOST_CHARACTERS:,} characters, but has {len(text):,}"
         )
-    controls = "\0" if rule.verbatim else "[\0-\x08\x0e-\x1f\x7f-\x9f]"
-    if not rule.repeats and (found := re.search(controls, text)):
-        origin.refuse(dotted, f"must not contain the control character U+{ord(found[0]):04X}")
-    if "${Token[" in text and origin.text:
-        origin.refuse(dotted, "must not contain ${Token[, which is reserved by the CDK")
+    control_pattern = "\0" if rule.verbatim else "[\0-\x08\x0e-\x1f\x7f-\x9f]"
+    # Only commands have ``repeats``, and their own pattern rejects NUL.
+    if not rule.repeats and (match := re.search(control_pattern, text)):
+        source.refuse(key_path, f"must not contain the control character U+{ord(match[0]):04X}")
+    if "${Token[" in text and source.text:  # only in a file: a CDK app may pass real tokens
+        source.refuse(key_path, "must not contain ${Token[, which is reserved by the CDK")
     if rule.verbatim:
         return text
     if rule.any_spaces:
@@ -260,8 +302,8 @@ def _text(rule: KeyRule, text: str, dotted: str, origin: ConfigSource) -> str:
     text = plain_spaces(text).strip()
     if rule.clean:
         return rule.clean(text)
-    is_choice = re.fullmatch(r"[\w|-]+", rule.pattern or "")
-    return spelled_as(is_choice[0].split("|"), text) if is_choice else text
+    word_choices = re.fullmatch(r"[\w|-]+", rule.pattern or "")  # such as "managed|static"
+    return spelled_as(word_choices[0].split("|"), text) if word_choices else text
 
 
 def spelled_as(words: Iterable[str], text: str) -> str:
@@ -269,13 +311,21 @@ def spelled_as(words: Iterable[str], text: str) -> str:
     return next((word for word in words if word.lower() == text.lower()), text)
 
 
-def _read_mapping(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: ConfigSource) -> Any:
+def _read_mapping(
+    item_type: Any, rule: KeyRule, value: Any, key_path: str, source: ConfigSource
+) -> Any:
+    """Read a table whose names the user chooses. The rule applies to each of its values."""
     if not isinstance(value, dict):
-        origin.refuse(dotted, f"must be a table of names and values, not {_shown(value)}")
+        source.refuse(key_path, f"must be a table of names and values, not {_format_value(value)}")
     for name in value:
         if rule.names is not None and not re.fullmatch(rule.names, name):
-            origin.refuse(f"{dotted}.{name}", f"is not a valid name. Names must match {rule.names}")
-    item = rule._replace(names=None)
+            source.refuse(
+                f"{key_path}.{name}", f"is not a valid name. Names must match {rule.names}"
+            )
+    item_rule = rule._replace(names=None)
     return types.MappingProxyType(
-        {name: _read(kind, item, each, f"{dotted}.{name}", origin) for name, each in value.items()}
+        {
+            name: _read_value(item_type, item_rule, item, f"{key_path}.{name}", source)
+            for name, item in value.items()
+        }
     )

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from quorumshift.config.schema import ConfigSource
 
 INCLUDED_DISK_GIB = 20
-"""What Fargate gives a task that asks for nothing."""
+"""Fargate's default ephemeral storage for a task."""
 _FARGATE_MEMORY = {
     256: (512, 1024, 2048),
     512: tuple(range(1024, 4097, 1024)),
@@ -43,11 +43,12 @@ _FARGATE_MEMORY = {
     8192: tuple(range(16384, 61441, 4096)),
     16384: tuple(range(32768, 122881, 8192)),
 }
-_TASK_DEFINITION_BYTES = 64 * 1024
+"""CPU units → the memory sizes that Fargate supports, in MiB."""
+_MAX_TASK_DEFINITION_BYTES = 64 * 1024
 """Amazon ECS service quotas, "Task definition size"."""
-_MOST_SECRETS = 450
-"""Each is a resource, and a stack takes 500."""
-_IN_ECR = re.compile(r"\d{12}\.dkr[.-]ecr[^/]*\.(?:amazonaws\.com(?:\.cn)?|on\.aws)(?:/|$)(.*)")
+_MAX_SECRETS = 450
+"""Each generated secret is a resource, and a stack can have 500 resources."""
+_ECR_URI = re.compile(r"\d{12}\.dkr[.-]ecr[^/]*\.(?:amazonaws\.com(?:\.cn)?|on\.aws)(?:/|$)(.*)")
 _NAME = {
     "pattern": r"[a-z][a-z0-9-]{0,23}[a-z0-9]",
     "allowed": "2 to 25 characters from a-z, 0-9 and -, starting with a letter",
@@ -56,7 +57,7 @@ _GIVEN_NAME = {
     "pattern": "|[A-Za-z0-9_-]{1,100}",
     "allowed": "up to 100 characters from A-Z, a-z, 0-9, _ and -, or empty",
 }
-_IN_CODEDEPLOY = {
+_CODEDEPLOY_NAME = {
     "pattern": "|[A-Za-z0-9+=,.@_-]{1,100}",
     "allowed": "up to 100 characters from A-Z, a-z, 0-9 and +=,.@_-, or empty",
 }
@@ -65,18 +66,18 @@ _SECRET_VARIABLE = re.compile(
     r"(^|_)(PASS|PASSWD|PASSWORD|PWD|SECRET|TOKEN|CREDENTIALS?|(PRIVATE|API|ACCESS)_KEY(_ID)?)$",
     re.I,
 )
-_NO_SECRET = re.compile(
+_HARMLESS_VALUE = re.compile(
     r"(true|false|yes|no|on|off)\Z|arn:aws|/(app|etc|home|mnt|opt|run|secrets|tmp|usr|var)(/|\Z)",
     re.I,
 )
-"""A switch, or the place where a secret is kept."""
-_IN_URL = re.compile(r"://[^/@\s:]*+:[^/@\s]++@")
+"""Matches a boolean, or an ARN or path that only says where a secret is stored."""
+_PASSWORD_IN_URL = re.compile(r"://[^/@\s:]*+:[^/@\s]++@")
 _PRODUCTION = frozenset({"prod", "production", "prd", "live"})
 _DISPOSABLE = frozenset({"staging", "stage", "dev", "development", "test", "qa", "sandbox"})
 
 MOST_NODES = 30
-"""Of a declared server. An execution's payload and history are tested with so many."""
-_COUNTS = f"3, 5, 7 or 9, or 2 to {MOST_NODES} for a declared server"
+"""An execution's payload and history are tested with a declared server of this size."""
+_ALLOWED_COUNTS = f"3, 5, 7 or 9, or 2 to {MOST_NODES} for a declared server"
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +121,7 @@ class Service:
     websocket_path: str = key("", effect=SAFE, **OPTIONAL_PATH)
     """The path on which a lifecycle hook opens a WebSocket to test the green tasks. Omit it if your
     service doesn't use WebSockets."""
-    desired_count: int = key(3, effect=CHECKED, least=1, most=MOST_NODES, allowed=_COUNTS)
+    desired_count: int = key(3, effect=CHECKED, least=1, most=MOST_NODES, allowed=_ALLOWED_COUNTS)
     """The number of tasks. If the nodes run in several ECS services, this is the total."""
     cpu: int = key(256, effect=NEXT_DEPLOYMENT, least=256, most=16384)
     """The CPU units for each task, where 1,024 units are one vCPU. It must be a task size that
@@ -220,7 +221,8 @@ class Service:
 
     @property
     def trial(self) -> str:
-        """The path that answers on ``port``; empty: only WebSockets can be tried there."""
+        """The HTTP path on ``port`` with which the hooks test green tasks. It's empty if there is
+        none, so that only WebSockets can be tested."""
         port, path = self.health
         return self.trial_path or (path if port == self.port else "")
 
@@ -300,10 +302,10 @@ class Environment:
     lose its data.** See docs/reference/changes.md."""
 
     def gateways(self, zones: int) -> int:
-        """Return the number of NAT gateways.
+        """Return the number of NAT gateways for a VPC with this many zones.
 
-        ``prod`` has one in each zone: when a zone fails, the functions in the other zones still
-        reach AWS, which they need to guard the votes.
+        By default, a protected environment has one per zone. If a zone fails, the Lambda functions
+        in the other zones can still reach AWS, which they need to do to protect the voters.
         """
         return self.nat_gateways or (zones if self.is_kept else 1)
 
@@ -393,9 +395,9 @@ class GivenNames:
     """The name of the ECS cluster. The default is ``<name>-cluster``."""
     family: str = key("", effect=FIXED, **_GIVEN_NAME)
     """The task definition family."""
-    application: str = key("", effect=FIXED, **_IN_CODEDEPLOY)
+    application: str = key("", effect=FIXED, **_CODEDEPLOY_NAME)
     """The name of the CodeDeploy application."""
-    deployment_group: str = key("", effect=FIXED, **_IN_CODEDEPLOY)
+    deployment_group: str = key("", effect=FIXED, **_CODEDEPLOY_NAME)
     """The name of the CodeDeploy deployment group."""
     repository: str = key(
         "",
@@ -417,114 +419,119 @@ class GivenNames:
 
 
 def looks_secret(name: str, value: str) -> bool:
-    """Whether a variable's name says that it is a secret, or its value is a URL with a password."""
-    if _IN_URL.search(value):
+    """Whether a variable is named like a secret, or its value is a URL with a password.
+
+    The name doesn't count if the value is harmless, or a server lists the variable as not secret.
+    """
+    if _PASSWORD_IN_URL.search(value):
         return True
-    if not _SECRET_VARIABLE.search(name) or _NO_SECRET.match(value):
+    if not _SECRET_VARIABLE.search(name) or _HARMLESS_VALUE.match(value):
         return False
-    kinds = map(choices.kind_rules, choices.SERVERS)
-    return not any(name in kind.own_keys.plain_variables for kind in kinds)
+    servers = map(choices.kind_rules, choices.SERVERS)
+    return not any(name in server.own_keys.plain_variables for server in servers)
 
 
-def check(configuration: Configuration, origin: ConfigSource) -> None:
-    """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
-    _check_count(configuration, origin)
-    _check_size(configuration, origin)
-    _check_scaling(configuration, origin)
-    _check_commands(configuration, origin)
-    _check_variables(configuration, origin)
-    _check_task_definition(configuration, origin)
-    _check_generated_secrets(configuration, origin)
-    _check_names(configuration, origin)
-    _check_vpc_range(configuration, origin)
-    check_tags(configuration, origin)
+def check(configuration: Configuration, source: ConfigSource) -> None:
+    """Raise ``InvalidConfiguration`` for the first problem in this module's tables."""
+    _check_desired_count(configuration, source)
+    _check_fargate_capacity(configuration, source)
+    _check_scaling(configuration, source)
+    _check_commands(configuration, source)
+    _check_variables(configuration, source)
+    _check_task_definition_size(configuration, source)
+    _check_generated_secrets(configuration, source)
+    _check_names(configuration, source)
+    _check_vpc_range(configuration, source)
+    check_tags(configuration, source)
 
 
-def _check_count(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_desired_count(configuration: Configuration, source: ConfigSource) -> None:
     count = configuration.service.desired_count
-    where = "service.desired_count"
-    if not choices.kind_rules(configuration.raft.dialect).counts_votes:
+    key_path = "service.desired_count"
+    if not choices.kind_rules(configuration.raft.dialect).counts_votes:  # a declared server
         if count == 1:
-            origin.refuse(
-                where,
+            source.refuse(
+                key_path,
                 f"must be 2 to {MOST_NODES}. A single node cannot be guarded, because no other "
                 "node stays up while it restarts",
             )
         return
     if count > 9:
-        origin.refuse(where, f"must be 3, 5, 7 or 9, not {count}")
+        source.refuse(key_path, f"must be 3, 5, 7 or 9, not {count}")
     if count < 3:
-        origin.refuse(
-            where,
+        source.refuse(
+            key_path,
             f"must be 3, 5, 7 or 9, not {count}. A smaller cluster cannot tolerate any failure",
         )
     if count % 2 == 0:
-        near = f"{count - 1} or {count + 1}"
-        origin.refuse(
-            where,
+        nearest_counts = f"{count - 1} or {count + 1}"
+        source.refuse(
+            key_path,
             f"must be 3, 5, 7 or 9, not {count}. A cluster of {count} voters tolerates no more "
             f"failures than one of {count - 1}, and a network partition can split it in half, "
-            f"leaving neither side with a quorum. Use {near}",
+            f"leaving neither side with a quorum. Use {nearest_counts}",
         )
 
 
-def _check_size(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_fargate_capacity(configuration: Configuration, source: ConfigSource) -> None:
+    """Check the task's CPU and memory, and the capacity provider strategy."""
     service = configuration.service
     if service.cpu not in _FARGATE_MEMORY:
-        sizes = ", ".join(str(size) for size in _FARGATE_MEMORY)
-        origin.refuse("service.cpu", f"must be a Fargate CPU size ({sizes}), not {service.cpu}")
-    sizes_of_memory = _FARGATE_MEMORY[service.cpu]
-    if service.memory not in sizes_of_memory:
-        step = sizes_of_memory[1] - sizes_of_memory[0]
-        steps = "" if service.cpu == 256 else f" in steps of {step:,}"
-        origin.refuse(
+        cpu_sizes = ", ".join(str(size) for size in _FARGATE_MEMORY)
+        source.refuse("service.cpu", f"must be a Fargate CPU size ({cpu_sizes}), not {service.cpu}")
+    memory_sizes = _FARGATE_MEMORY[service.cpu]
+    if service.memory not in memory_sizes:
+        step = memory_sizes[1] - memory_sizes[0]
+        # The memory sizes for 256 CPU units aren't evenly spaced.
+        step_note = "" if service.cpu == 256 else f" in steps of {step:,}"
+        source.refuse(
             "service.memory",
-            f"must be {sizes_of_memory[0]:,} to {sizes_of_memory[-1]:,} MiB{steps} "
+            f"must be {memory_sizes[0]:,} to {memory_sizes[-1]:,} MiB{step_note} "
             f"with service.cpu = {service.cpu}, not {service.memory}",
         )
     if not any(service.capacity_providers.values()):
-        origin.refuse(
+        source.refuse(
             "service.capacity_providers",
             "must give at least one provider a weight above 0, for example FARGATE = 1",
         )
     if service.on_demand_base and not service.capacity_providers.get(SPOT):
-        origin.refuse(
+        source.refuse(
             "service.on_demand_base",
             f"requires {SPOT} in service.capacity_providers. Without Spot, all tasks already run "
             "on demand",
         )
 
 
-def _check_scaling(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_scaling(configuration: Configuration, source: ConfigSource) -> None:
     scaling, count = configuration.scaling, configuration.service.desired_count
     if scaling.enabled and not scaling.minimum <= count <= scaling.maximum:
-        origin.refuse(
+        source.refuse(
             "scaling.minimum" if count < scaling.minimum else "scaling.maximum",
             f"conflicts with service.desired_count ({count}), which must be within the scaling "
             f"range of {scaling.minimum} to {scaling.maximum}",
         )
 
 
-def _check_commands(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_commands(configuration: Configuration, source: ConfigSource) -> None:
     health = configuration.service.health_command
     for name, command in (
         ("service.health_command", health),
         ("rehearsal.command", configuration.rehearsal.command),
     ):
         if command and not command[0].strip():
-            origin.refuse(name, "must start with a program name, not an empty string")
+            source.refuse(name, "must start with a program name, not an empty string")
     if health and health[0] in {"CMD", "CMD-SHELL"}:
-        origin.refuse(
+        source.refuse(
             "service.health_command",
             f'must start with a program name, not "{health[0]}". To use a shell, write ["sh", '
             '"-c", "…"]',
         )
 
 
-def _check_variables(configuration: Configuration, origin: ConfigSource) -> None:
-    """Check that every variable has one source, and that no secret is a plain variable."""
+def _check_variables(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that no environment variable is set twice, and that no secret is in plain text."""
     service, provided = configuration.service, configuration.provided_variables
-    sources: dict[str, str] = {}
+    tables_by_variable: dict[str, str] = {}
     if service.kms_key_variable:
         provided = {**provided, service.kms_key_variable: "the ARN of service.kms_key_variable"}
     for table, variables in (
@@ -534,21 +541,23 @@ def _check_variables(configuration: Configuration, origin: ConfigSource) -> None
         ("adopt.secrets", configuration.adopt.secrets),
     ):
         for name in variables:
-            where = f"{table}.{name}"
+            key_path = f"{table}.{name}"
             if name in provided:
-                origin.refuse(where, f'is set automatically to "{provided[name]}". Remove the key')
-            if (other := sources.setdefault(name, table)) != table:
-                origin.refuse(where, f"is also set in [{other}]. Remove one of the two")
+                source.refuse(
+                    key_path, f'is set automatically to "{provided[name]}". Remove the key'
+                )
+            if (first_table := tables_by_variable.setdefault(name, table)) != table:
+                source.refuse(key_path, f"is also set in [{first_table}]. Remove one of the two")
     for name, value in service.environment.items():
         if name in service.not_secret or not looks_secret(name, value):
             continue
-        if _IN_URL.search(value):
-            origin.refuse(
+        if _PASSWORD_IN_URL.search(value):
+            source.refuse(
                 f"service.environment.{name}",
                 "contains a URL with a password, and anyone with console access can read "
                 "plain-text variables. Store the URL as a secret, and list it in [adopt.secrets]",
             )
-        origin.refuse(
+        source.refuse(
             f"service.environment.{name}",
             "looks like a secret, and anyone with console access can read plain-text variables. "
             "Move it to [service.secrets], [adopt.secrets] or [database.environment]. If it is "
@@ -556,7 +565,9 @@ def _check_variables(configuration: Configuration, origin: ConfigSource) -> None
         )
 
 
-def _check_task_definition(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_task_definition_size(configuration: Configuration, source: ConfigSource) -> None:
+    """Check that the variables and commands fit in the task definition, if the stacks create it.
+    The error points to the largest value."""
     if configuration.adopt.service:
         return
     service = configuration.service
@@ -566,70 +577,72 @@ def _check_task_definition(configuration: Configuration, origin: ConfigSource) -
     }
     for name in ("command", "health_command"):
         sizes[f"service.{name}"] = len("".join(getattr(service, name)).encode())
-    if (size := sum(sizes.values())) > _TASK_DEFINITION_BYTES:
-        origin.refuse(
+    if (size := sum(sizes.values())) > _MAX_TASK_DEFINITION_BYTES:
+        source.refuse(
             max(sizes, key=sizes.__getitem__),
             f"is too long. Environment variables and commands total {size:,} bytes, but a task "
-            f"definition is limited to {_TASK_DEFINITION_BYTES:,}. Move long values into the "
+            f"definition is limited to {_MAX_TASK_DEFINITION_BYTES:,}. Move long values into the "
             "image or a secret",
         )
 
 
-def _check_generated_secrets(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_generated_secrets(configuration: Configuration, source: ConfigSource) -> None:
+    """Check the number of secrets that the stack generates, and that none is listed twice."""
     if configuration.adopt.service:
         return
     service = configuration.service
     for variable, name in service.retired_secrets.items():
         if variable in service.secrets:
-            origin.refuse(
+            source.refuse(
                 f"service.retired_secrets.{variable}",
                 "is also set in [service.secrets]. Remove one of the two. To switch the variable "
                 f'to a new generated secret, add "{configuration.names.secret(name)}" to '
                 "adopt.retired_secrets instead",
             )
-    if (count := len(service.generated_secrets)) > _MOST_SECRETS:
-        origin.refuse(
-            "service.secrets", f"can have at most {_MOST_SECRETS} entries, but has {count:,}"
+    if (count := len(service.generated_secrets)) > _MAX_SECRETS:
+        source.refuse(
+            "service.secrets", f"can have at most {_MAX_SECRETS} entries, but has {count:,}"
         )
-    owners: dict[str, str] = {}
+    variables_by_secret: dict[str, str] = {}
     for variable, secret in service.generated_secrets.items():
-        if (other := owners.setdefault(secret, variable)) != variable:
+        if (other := variables_by_secret.setdefault(secret, variable)) != variable:
             table = "secrets" if variable in service.secrets else "retired_secrets"
-            origin.refuse(
+            source.refuse(
                 f"service.{table}.{variable}",
                 f'must differ from {other}, because both would generate the secret "{secret}"',
             )
 
 
-def _check_names(configuration: Configuration, origin: ConfigSource) -> None:
+def _check_names(configuration: Configuration, source: ConfigSource) -> None:
+    """Reject load balancer and ECR repository names that AWS wouldn't accept."""
     if configuration.creates_load_balancer and configuration.names.balancer.startswith("internal-"):
-        origin.refuse(
+        source.refuse(
             "service.name",
             'cannot start with "internal-", because it is also used in the load balancer\'s '
             "name, where AWS reserves that prefix. Choose another name. To keep the ECS service's "
             "name, set names.service",
         )
     repository = configuration.names.repository
-    if found := _IN_ECR.fullmatch(repository):
-        origin.refuse(
+    if match := _ECR_URI.fullmatch(repository):
+        source.refuse(
             "names.repository",
-            f'must be just the repository name ("{found[1] or configuration.service.name}"), '
+            f'must be just the repository name ("{match[1] or configuration.service.name}"), '
             "without the registry hostname. For a repository in another account or region, use "
             "images.allow",
         )
     if not 2 <= len(repository) <= 256:
-        origin.refuse(
+        source.refuse(
             "names.repository", f"must be 2 to 256 characters long, not {len(repository)}"
         )
 
 
-def _check_vpc_range(configuration: Configuration, origin: ConfigSource) -> None:
-    wanted = configuration.environment.vpc_range
-    if configuration.adopt.vpc and wanted != Environment().vpc_range:
-        origin.refuse("environment.vpc_range", "has no effect with adopt.vpc. Remove the key")
+def _check_vpc_range(configuration: Configuration, source: ConfigSource) -> None:
+    vpc_range = configuration.environment.vpc_range
+    if configuration.adopt.vpc and vpc_range != Environment().vpc_range:
+        source.refuse("environment.vpc_range", "has no effect with adopt.vpc. Remove the key")
     try:
-        ipaddress.IPv4Network(wanted)
+        ipaddress.IPv4Network(vpc_range)
     except ValueError as error:
-        origin.refuse(
+        source.refuse(
             "environment.vpc_range", f"must be a CIDR block such as 10.1.0.0/16 ({error})"
         )

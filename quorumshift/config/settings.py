@@ -3,8 +3,8 @@
 The CDK app writes them from ``quorumshift.toml`` and from the resources that it owns. Nothing else
 decides what a deployment acts on. No value here is a secret.
 
-Every function imports this module, so it does not import the tables. Its annotations are evaluated:
-a field's type says how its variable is read.
+Every function imports this module, so it avoids importing the configuration's table classes. Its
+annotations must be evaluated, because a field's type determines how the variable is decoded.
 """
 
 import json
@@ -32,11 +32,11 @@ GRPC_TRIAL_METHOD = "/grpc.health.v1.Health/Check"
 """What the hooks call through gRPC target groups, unless ``service.trial_path`` names a method."""
 
 
-def _copied(path: str, default: Any = MISSING) -> Any:
-    """Declare a setting that is a copy of this attribute of the configuration.
+def _copy_from(path: str, default: Any = MISSING) -> Any:
+    """Declare a setting that is copied from the ``Configuration`` attribute at this dotted path.
 
-    ``default`` only saves space: Lambda takes 4 KB, and a variable with this value is left out. It
-    need not equal the key's default.
+    A variable whose value is ``default`` is omitted, to save space within Lambda's 4 KB limit. This
+    default need not equal the configuration key's default.
     """
     return field(default=default, metadata={"path": path})
 
@@ -45,75 +45,75 @@ def _copied(path: str, default: Any = MISSING) -> Any:
 class Settings:
     """Each field is one environment variable: ``service`` is ``QUORUMSHIFT_SERVICE``."""
 
-    service: str = _copied("names.service")
-    cluster: str = _copied("names.cluster")
-    guard: str = _copied("names.guard", "")
-    application: str = _copied("names.application")
-    deployment_group: str = _copied("names.deployment_group")
-    family: str = _copied("names.family")
-    dashboard: str = _copied("names.root", "")
-    by_region: bool = _copied("names.by_region", default=False)
-    hook_prefix: str = _copied("names.hook_prefix")
-    container: str = _copied("service.container")
-    port: int = _copied("service.port")
-    health_url: str = _copied("service.health_url")
-    trial_path: str = _copied("trial_path", "")
-    trial_grpc: bool = _copied("load_balancer.grpc", default=False)
-    trial_requests: int = _copied("trial.requests", 0)
-    trial_seconds: int = _copied("trial.seconds", 10)
-    trial_p99_ms: int = _copied("trial.p99_ms", 1000)
-    trial_listener_seconds: int = _copied("trial.listener_seconds", 30)
-    checks: tuple[OwnCheck, ...] = _copied("checks", ())
-    websocket_path: str = _copied("service.websocket_path")
-    dialect: str = _copied("raft.dialect")
-    raft_without: tuple[str, ...] = _copied("raft.without", ())
-    raft_port: int = _copied("raft.port")
-    raft_peer_port: int = _copied("raft.peer_port", 2380)
-    recovery_port: int = _copied("raft.recovery_port", 0)
-    bootstrap_port: int = _copied("raft.bootstrap_port", 0)
-    daily_snapshot_days: int = _copied("raft.daily_snapshot_days", 0)
-    raft_grpc: bool = _copied("raft.grpc", default=False)
-    raft_max_learners: int = _copied("raft.max_learners", 1)
-    raft_tls: str = _copied("raft.tls", TLS_OFF)
-    raft_tls_name: str = _copied("raft.tls_name", "")
-    raft_secret: str = _copied("raft.secret", "")
-    raft_http: Mapping[str, str] | None = _copied("raft.admin_api", None)
-    raft_waits_with: str = _copied("raft.waits_with", "")
-    raft_options: Any = _copied("raft.options", None)  # noqa: RUF009 # a field
-    policy: Policy = _copied("raft.policy")  # noqa: RUF009 # it makes a field
-    engine: str = _copied("deployment.engine", next(iter(choices.ENGINES)))
-    engine_options: Any = _copied("deployment.options", None)  # noqa: RUF009 # a field
-    moved_from_codedeploy: bool = _copied("deployment.moved_from_codedeploy", default=False)
-    rule_groups: tuple[str, ...] = _copied("layout.rule_groups", ())
-    brought_alarms: list[str] | None = _copied("layout.brought_alarms", None)  # noqa: RUF009 # a field
-    deployment_config: str = _copied("deployment.config")
-    termination_wait_minutes: int = _copied("deployment.termination_wait_minutes", 5)
-    bake_minutes: int = _copied("deployment.bake_minutes", 0)
-    services: tuple[str, ...] = _copied("cluster.services", ())
-    other_containers: tuple[str, ...] = _copied("cluster.other_containers", ())
-    membership: str = _copied("membership", MANAGED)
-    pooled: bool = _copied("pooled", default=False)
-    may_scale_to_zero: bool = _copied("cluster.may_scale_to_zero", default=False)
-    node_minutes: int = _copied("deployment.node_minutes", 15)
-    node_bake_seconds: int = _copied("deployment.node_bake_seconds", 300)
-    roll_back_others: bool | None = _copied("deployment.roll_back_others", None)
-    replace_due_nodes: bool = _copied("deployment.replace_due_nodes", default=True)
-    observe_only: bool | None = _copied("deployment.observe_only", None)
-    watched_alarms: list[str] | None = _copied("layout.watched_alarms", None)  # noqa: RUF009 # a field
-    poll_seconds: int = _copied("deployment.poll_seconds")
-    deadline_minutes: int = _copied("deployment.deadline_minutes")
-    irreversible: bool = _copied("deployment.irreversible", default=False)
-    approve: tuple[str, ...] = _copied("deployment.approve", default=())
-    freezes: str = _copied("deployment.freezes", "")
-    freeze_time_zone: str = _copied("deployment.freeze_time_zone", "UTC")
-    host: str = _copied("load_balancer.host", "")
-    images_allow: tuple[str, ...] = _copied("images.allow", ())
-    project: str = _copied("build_project")
-    slack_secret: str = _copied("notifications.slack_secret", "")
-    discovery: str = _copied("discovery.kind", FROM_NODES)
-    database_secret: str = _copied("registry.secret_of_functions", "")
-    database_tls: str = _copied("registry.tls", VERIFY_FULL)
-    database_region: str = _copied("registry.region", "")
+    service: str = _copy_from("names.service")
+    cluster: str = _copy_from("names.cluster")
+    guard: str = _copy_from("names.guard", "")
+    application: str = _copy_from("names.application")
+    deployment_group: str = _copy_from("names.deployment_group")
+    family: str = _copy_from("names.family")
+    dashboard: str = _copy_from("names.root", "")
+    by_region: bool = _copy_from("names.by_region", default=False)
+    hook_prefix: str = _copy_from("names.hook_prefix")
+    container: str = _copy_from("service.container")
+    port: int = _copy_from("service.port")
+    health_url: str = _copy_from("service.health_url")
+    trial_path: str = _copy_from("trial_path", "")
+    trial_grpc: bool = _copy_from("load_balancer.grpc", default=False)
+    trial_requests: int = _copy_from("trial.requests", 0)
+    trial_seconds: int = _copy_from("trial.seconds", 10)
+    trial_p99_ms: int = _copy_from("trial.p99_ms", 1000)
+    trial_listener_seconds: int = _copy_from("trial.listener_seconds", 30)
+    checks: tuple[OwnCheck, ...] = _copy_from("checks", ())
+    websocket_path: str = _copy_from("service.websocket_path")
+    dialect: str = _copy_from("raft.dialect")
+    raft_without: tuple[str, ...] = _copy_from("raft.without", ())
+    raft_port: int = _copy_from("raft.port")
+    raft_peer_port: int = _copy_from("raft.peer_port", 2380)
+    recovery_port: int = _copy_from("raft.recovery_port", 0)
+    bootstrap_port: int = _copy_from("raft.bootstrap_port", 0)
+    daily_snapshot_days: int = _copy_from("raft.daily_snapshot_days", 0)
+    raft_grpc: bool = _copy_from("raft.grpc", default=False)
+    raft_max_learners: int = _copy_from("raft.max_learners", 1)
+    raft_tls: str = _copy_from("raft.tls", TLS_OFF)
+    raft_tls_name: str = _copy_from("raft.tls_name", "")
+    raft_secret: str = _copy_from("raft.secret", "")
+    raft_http: Mapping[str, str] | None = _copy_from("raft.admin_api", None)
+    raft_waits_with: str = _copy_from("raft.waits_with", "")
+    raft_options: Any = _copy_from("raft.options", None)  # noqa: RUF009 # a field
+    policy: Policy = _copy_from("raft.policy")  # noqa: RUF009 # it makes a field
+    engine: str = _copy_from("deployment.engine", next(iter(choices.ENGINES)))
+    engine_options: Any = _copy_from("deployment.options", None)  # noqa: RUF009 # a field
+    moved_from_codedeploy: bool = _copy_from("deployment.moved_from_codedeploy", default=False)
+    rule_groups: tuple[str, ...] = _copy_from("layout.rule_groups", ())
+    brought_alarms: list[str] | None = _copy_from("layout.brought_alarms", None)  # noqa: RUF009 # a field
+    deployment_config: str = _copy_from("deployment.config")
+    termination_wait_minutes: int = _copy_from("deployment.termination_wait_minutes", 5)
+    bake_minutes: int = _copy_from("deployment.bake_minutes", 0)
+    services: tuple[str, ...] = _copy_from("cluster.services", ())
+    other_containers: tuple[str, ...] = _copy_from("cluster.other_containers", ())
+    membership: str = _copy_from("membership", MANAGED)
+    pooled: bool = _copy_from("pooled", default=False)
+    may_scale_to_zero: bool = _copy_from("cluster.may_scale_to_zero", default=False)
+    node_minutes: int = _copy_from("deployment.node_minutes", 15)
+    node_bake_seconds: int = _copy_from("deployment.node_bake_seconds", 300)
+    roll_back_others: bool | None = _copy_from("deployment.roll_back_others", None)
+    replace_due_nodes: bool = _copy_from("deployment.replace_due_nodes", default=True)
+    observe_only: bool | None = _copy_from("deployment.observe_only", None)
+    watched_alarms: list[str] | None = _copy_from("layout.watched_alarms", None)  # noqa: RUF009 # a field
+    poll_seconds: int = _copy_from("deployment.poll_seconds")
+    deadline_minutes: int = _copy_from("deployment.deadline_minutes")
+    irreversible: bool = _copy_from("deployment.irreversible", default=False)
+    approve: tuple[str, ...] = _copy_from("deployment.approve", default=())
+    freezes: str = _copy_from("deployment.freezes", "")
+    freeze_time_zone: str = _copy_from("deployment.freeze_time_zone", "UTC")
+    host: str = _copy_from("load_balancer.host", "")
+    images_allow: tuple[str, ...] = _copy_from("images.allow", ())
+    project: str = _copy_from("build_project")
+    slack_secret: str = _copy_from("notifications.slack_secret", "")
+    discovery: str = _copy_from("discovery.kind", FROM_NODES)
+    database_secret: str = _copy_from("registry.secret_of_functions", "")
+    database_tls: str = _copy_from("registry.tls", VERIFY_FULL)
+    database_region: str = _copy_from("registry.region", "")
 
     # The resources, which only the CDK app knows.
     deploy: str
@@ -133,14 +133,14 @@ class Settings:
     balancer: str = ""
     """The load balancer as CloudWatch names it, ``app/name/id``, if checks compare metrics."""
     target_groups: tuple[str, ...] = ()
-    """The same for both target groups, ``targetgroup/name/id``."""
+    """Both target groups as CloudWatch names them, ``targetgroup/name/id``, for metric checks."""
     snapshots: str = ""
-    """The bucket for snapshots; empty: none is saved."""
+    """The bucket for snapshots, or empty if snapshots are turned off."""
     existing: "ExistingService | None" = None
-    """The roles, target groups and listeners that each deployment gives a service which no stack
-    of ours defines. Only the function that starts deployments has it."""
+    """The roles, target groups and listeners that each deployment sets on a service that our stacks
+    don't define. Only the function that starts deployments has this setting."""
     database_ca: str = ""
-    """The file in the package with the certificates to trust; empty: the system's."""
+    """The CA file's name in the Lambda package, or empty to trust the system's CAs."""
 
     @property
     def ecs_services(self) -> tuple[str, ...]:
@@ -154,59 +154,65 @@ class Settings:
 
     @property
     def store(self) -> str:
-        """See ``Names.store``."""
+        """The name that identifies this service's DynamoDB tables, evidence log and metrics.
+        ``guard`` is set only with ``names.by_guard``."""
         return self.guard or self.service
 
     @property
     def evidence_group(self) -> str:
-        """The log group in which the hooks keep their observations."""
+        """The name of the evidence log group."""
         return evidence_group(self.store)
 
     @classmethod
     def of(cls, configuration: "Configuration", **resources: Any) -> Self:
-        """Return the settings of a service. ``resources``: the fields in ``RESOURCES``."""
-        copied = {
-            one.name: operator.attrgetter(one.metadata["path"])(configuration)
-            for one in fields(cls)
-            if "path" in one.metadata
+        """Build the settings from a configuration, and from values for the ``RESOURCE_FIELDS``."""
+        copied_values = {
+            setting.name: operator.attrgetter(setting.metadata["path"])(configuration)
+            for setting in fields(cls)
+            if "path" in setting.metadata
         }
-        return cls(**copied, **resources)
+        return cls(**copied_values, **resources)
 
     @classmethod
     def unprovisioned(cls, configuration: "Configuration") -> Self:
-        """Return the settings of a service without its resources."""
-        required = (one.name for one in fields(cls) if one.default is MISSING)
+        """Build the settings from a configuration alone, leaving the resources' ARNs and URLs
+        empty."""
+        required = (setting.name for setting in fields(cls) if setting.default is MISSING)
         return cls.of(configuration, **{name: "" for name in required if name in RESOURCES})
 
     def environment(self) -> dict[str, str]:
-        """Return the variables that :meth:`read` reads."""
+        """Encode the settings as environment variables, omitting those that have their default
+        value."""
         return {
-            PREFIX + one.name.upper(): _written(getattr(self, one.name))
-            for one in fields(self)
-            if getattr(self, one.name) != one.default
+            PREFIX + setting.name.upper(): _encode_value(getattr(self, setting.name))
+            for setting in fields(self)
+            if getattr(self, setting.name) != setting.default
         }
 
     @classmethod
     def read(cls, environment: Mapping[str, str]) -> Self:
-        """Read the variables. Raises ``InvalidConfiguration`` that names the first bad one."""
+        """Parse the variables. Raises ``InvalidConfiguration`` for the first missing or invalid
+        one."""
         values: dict[str, Any] = {}
-        for one in fields(cls):
-            name = PREFIX + one.name.upper()
+        for setting in fields(cls):
+            name = PREFIX + setting.name.upper()
             if name not in environment:
-                if one.default is not MISSING:
+                if setting.default is not MISSING:
                     continue
                 raise InvalidConfiguration(
                     f"the environment variable {name} is missing. Redeploy the stack"
                 )
             try:
-                values[one.name] = _read(one.name, _type_of(one, values), environment[name])
+                values[setting.name] = _decode_value(
+                    setting.name, _resolve_type(setting, values), environment[name]
+                )
             except ValueError as error:
                 raise InvalidConfiguration(f"environment variable {name}: {error}") from None
         return cls(**values)
 
 
-RESOURCES = tuple(one.name for one in fields(Settings) if "path" not in one.metadata)
-"""The fields that the configuration does not have."""
+RESOURCES = tuple(setting.name for setting in fields(Settings) if "path" not in setting.metadata)
+"""The fields that the CDK app fills in from its resources, instead of from the configuration."""
 
 
 def measure_environment(variables: Mapping[str, str]) -> int:
@@ -215,33 +221,37 @@ def measure_environment(variables: Mapping[str, str]) -> int:
     return len(json.dumps(dict(variables), separators=(",", ":"), ensure_ascii=False).encode())
 
 
-def _written(value: Any) -> str:
-    """Return a text or a boolean as it is, texts with spaces between them, and the rest as JSON."""
+def _encode_value(value: Any) -> str:
+    """Encode a setting for an environment variable. A string or boolean becomes plain text, a tuple
+    of strings is joined with spaces, and anything else becomes JSON."""
     if isinstance(value, str | bool):
         return str(value)
-    if isinstance(value, tuple) and all(isinstance(each, str) for each in value):
+    if isinstance(value, tuple) and all(isinstance(item, str) for item in value):
         return " ".join(value)
-    plain = to_json(value)
-    if isinstance(value, tuple):  # of checks, each of which uses few of its keys
-        plain = [{key: one for key, one in check.items() if one} for check in plain]
-    return encode_for_template(plain)
+    json_value = to_json(value)
+    if isinstance(value, tuple):  # the checks: drop their many unset keys to save space
+        json_value = [{key: item for key, item in check.items() if item} for check in json_value]
+    return encode_for_template(json_value)
 
 
-def _type_of(setting: Field[Any], earlier: Mapping[str, Any]) -> Any:
-    """Return the type to read. ``earlier``: the settings before this one."""
-    if setting.name == "existing":  # only one function has it
+def _resolve_type(setting: Field[Any], parsed_values: Mapping[str, Any]) -> Any:
+    """Return the type to decode a setting as, without any ``| None``.
+
+    The options' types depend on the dialect and engine, which are already in ``parsed_values``.
+    """
+    if setting.name == "existing":  # imported late, because only one function has this setting
         from quorumshift.domain.deployment.existing_service import ExistingService
 
         return ExistingService
     if setting.name == "raft_options":
-        return choices.kind_rules(earlier["dialect"]).own_keys.table
+        return choices.kind_rules(parsed_values["dialect"]).own_keys.table
     if setting.name == "engine_options":
-        return choices.engine_keys(earlier.get("engine", next(iter(choices.ENGINES)))).table
+        return choices.engine_keys(parsed_values.get("engine", next(iter(choices.ENGINES)))).table
     return get_args(setting.type)[0] if isinstance(setting.type, UnionType) else setting.type
 
 
-def _read(name: str, kind: Any, text: str) -> Any:
-    """Return the value that :func:`_written` wrote. Raises ``ValueError``."""
+def _decode_value(name: str, value_type: Any, text: str) -> Any:
+    """Decode the setting ``name``, reversing :func:`_encode_value`. Raises ``ValueError``."""
     allowed = {
         "dialect": choices.SERVERS,
         "engine": choices.ENGINES,
@@ -254,28 +264,34 @@ def _read(name: str, kind: Any, text: str) -> Any:
             f"unknown value {text!r} (valid values: {', '.join(allowed)}). Fix it in "
             "quorumshift.toml and redeploy the stack"
         )
-    if kind in (str, int):
-        return kind(text)
-    if kind is bool:
+    if value_type in (str, int):
+        return value_type(text)
+    if value_type is bool:
         return text == str(True)
-    return tuple(text.split()) if kind == tuple[str, ...] else from_json(kind, json.loads(text))
+    return (
+        tuple(text.split())
+        if value_type == tuple[str, ...]
+        else from_json(value_type, json.loads(text))
+    )
 
 
 def bootstrap_table(service: str) -> str:
-    """Return the DynamoDB table with the record of a service's bootstrap."""
+    """Return the name of the DynamoDB table that records how a service's cluster was first
+    formed."""
     return f"quorumshift-{service}-bootstrap"
 
 
 def owner_table(service: str) -> str:
-    """Return the DynamoDB table that records which execution owns a blue/green service."""
+    """Return the name of the DynamoDB table that records which execution owns a blue/green
+    service."""
     return f"quorumshift-{service}-owner"
 
 
 def guard_table(service: str) -> str:
-    """Return the DynamoDB table with all that a service's guard remembers."""
+    """Return the name of the DynamoDB table that stores a guard's state."""
     return f"quorumshift-{service}-guard"
 
 
 def evidence_group(service: str) -> str:
-    """Return the log group for a service's evidence. It holds one stream for each deployment."""
+    """Return the name of a service's evidence log group, which has one stream per deployment."""
     return f"/quorumshift/{service}/evidence"
