@@ -49,7 +49,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     )
     parser.add_argument("--format", choices=("cdk", "terraform"), default="cdk")
     options = parser.parse_args(arguments)
-    output, is_terraform = Path(options.output), options.format == "terraform"
+    output = Path(options.output)
+    is_terraform = options.format == "terraform"
     files = options.config or [bundle.root() / "quorumshift.toml"]
     try:
         loaded_files = [(file, load(file, options.overrides)) for file in files]

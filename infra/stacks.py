@@ -39,7 +39,8 @@ def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifa
     else:
         network = NetworkResources.adopted(configuration)
     if configuration.adopt.service:
-        traffic, service = None, ServiceResources.adopted(configuration)
+        traffic = None
+        service = ServiceResources.adopted(configuration)
     else:
         service_stack = ServiceStack(scope, configuration, network)
         traffic, service = service_stack.traffic, service_stack.service

@@ -120,8 +120,8 @@ def check(loaded_files: Sequence[tuple[Path, Configuration]], folder: Path) -> N
     (file, configuration), *other_files = loaded_files
     if other_files:
         raise InvalidConfiguration(
-            f"--config was passed {len(loaded_files)} times, but a Terraform module guards only one "
-            "cluster. Run the command once per file, with a different --output each time"
+            f"--config was passed {len(loaded_files)} times, but a Terraform module guards only "
+            "one cluster. Run the command once per file, with a different --output each time"
         )
     engine = configuration.deployment.engine
     cdk_advice = "or omit --format terraform and deploy with the CDK"

@@ -44,6 +44,7 @@ class UpdateCheck(Construct):
         super().__init__(stack, f"{part.title()}UpdateCheck")
         self._configuration = configuration
         self._checked_keys = select_checked_keys(as_stored(configuration))
+        digest = _hash_text(self._checked_keys)
         names = configuration.names
         self._function = create_function(
             self,
@@ -53,7 +54,7 @@ class UpdateCheck(Construct):
             handler="tasks.check_update.handler",
             seconds=_TIMEOUT_SECONDS,
             # The function is idle for months. The digest forces an update, which reactivates it.
-            description=f"Refuses stack updates that would harm the tasks ({_hash_text(self._checked_keys)})",
+            description=f"Refuses stack updates that would harm the tasks ({digest})",
             role_description="reads the running service",
             statements=_list_statements(Arns(stack, names), configuration),
         )

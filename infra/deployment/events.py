@@ -160,10 +160,8 @@ class MaintenanceRules(Construct):
         draining: bool = True,
     ) -> None:
         super().__init__(scope, "Maintenance")
-        root, target = (
-            arns.names.root,
-            targets.LambdaFunction(function, dead_letter_queue=dead_letters),
-        )
+        root = arns.names.root
+        target = targets.LambdaFunction(function, dead_letter_queue=dead_letters)
         events.Rule(
             self,
             "Retirement",
@@ -280,8 +278,8 @@ class WakeRules(Construct):
                 self,
                 subject,
                 rule_name=f"{self._names.root}-wake-{subject}",
-                description=f"Triggers an immediate poll when a {subject} for {self._names.service} "
-                "changes state",
+                description=f"Triggers an immediate poll when a {subject} for "
+                f"{self._names.service} changes state",
                 event_pattern=pattern,
                 targets=[targets.LambdaFunction(function, max_event_age=max_event_age)],
             )
@@ -376,15 +374,17 @@ class GuardSchedules(Construct):
         dead_letters: sqs.IQueue,
     ) -> None:
         super().__init__(scope, "Keeper")
-        names, has_canary = arns.names, configuration.schedule.enabled
+        names = arns.names
+        has_canary = configuration.schedule.enabled
         pings_arn, deploy_arn = arns.state_machine(names.pings), arns.state_machine(names.deploy)
+        machines = (pings_arn, deploy_arn) if has_canary else (pings_arn,)
         functions = (KEEP, SAVE_SNAPSHOT) if configuration.raft.snapshot_daily else (KEEP,)
         role = _create_scheduler_role(
             self,
             arns,
             f"Runs the schedules for {names.root}",
             allow("lambda:InvokeFunction", *map(arns.function, functions)),
-            allow("states:StartExecution", pings_arn, *([deploy_arn] if has_canary else [])),
+            allow("states:StartExecution", *machines),
             allow("sqs:SendMessage", arns.undelivered()),
         )
         _schedule_periodic_reconciler(self, names, keep, role, dead_letters)
@@ -408,7 +408,12 @@ def _schedule_daily_snapshot(
         flexible_time_window=_build_time_window(0),
         state="ENABLED",
         target=_build_retrying_target(
-            arns.function(SAVE_SNAPSHOT), role, {DAILY: True}, dead_letters, 1800, 3
+            arns.function(SAVE_SNAPSHOT),
+            role,
+            {DAILY: True},
+            dead_letters,
+            max_age_seconds=1800,
+            max_retries=3,
         ),
     )
 
@@ -445,7 +450,7 @@ def _schedule_periodic_reconciler(
         flexible_time_window=_build_time_window(0),
         state="ENABLED",
         target=_build_retrying_target(
-            keep_function.function_arn, role, {}, dead_letters, EVERY_SECONDS, 3
+            keep_function.function_arn, role, {}, dead_letters, EVERY_SECONDS, max_retries=3
         ),
     )
 
@@ -458,7 +463,8 @@ def _schedule_canary(
     role: iam.IRole,
     dead_letters: sqs.IQueue,
 ) -> None:
-    names, settings = configuration.names, configuration.schedule
+    names = configuration.names
+    settings = configuration.schedule
     _Schedule(
         scope,
         "Canary",
@@ -469,7 +475,9 @@ def _schedule_canary(
         schedule_expression_timezone=settings.time_zone,
         flexible_time_window=_build_time_window(settings.window_minutes),
         state="ENABLED" if settings.enabled else "DISABLED",
-        target=_build_retrying_target(deploy_arn, role, request, dead_letters, 3600, 10),
+        target=_build_retrying_target(
+            deploy_arn, role, request, dead_letters, max_age_seconds=3600, max_retries=10
+        ),
     )
 
 

@@ -46,7 +46,8 @@ class ImageBuild(Construct):
         self, scope: Construct, configuration: Configuration, names: Names, arns: Arns
     ) -> None:
         super().__init__(scope, "Build")
-        build, allowed_repositories = configuration.build, configuration.images.allow
+        build = configuration.build
+        allowed_repositories = configuration.images.allow
         architecture = configuration.service.architecture
         owner, repository = urlsplit(build.repository).path.strip("/").split("/")
         log_group_name = names.build_log_group

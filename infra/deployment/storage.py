@@ -21,7 +21,8 @@ from quorumshift.names import PLACE, STORED, Names
 def evidence_log(scope: Construct, configuration: Configuration, *, adopted: bool) -> logs.LogGroup:
     """Create the log group for hook results and deployment records.
 
-    ``adopted`` means that the ECS service or deployment group is managed outside this stack.
+    ``adopted`` means that the stack uses an existing ECS service or deployment group that it would
+    otherwise create.
     """
     retain = configuration.environment.is_kept
     return logs.LogGroup(
@@ -105,7 +106,8 @@ class SnapshotBucket(Construct):
 
     def __init__(self, scope: Construct, days: int, *, daily: bool = False) -> None:
         super().__init__(scope, "SnapshotBucket")
-        retention, upload_timeout = Duration.days(days), Duration.days(1)
+        retention = Duration.days(days)
+        upload_timeout = Duration.days(1)
         rules = [
             s3.LifecycleRule(
                 expiration=retention, abort_incomplete_multipart_upload_after=upload_timeout

@@ -113,7 +113,8 @@ def _content(file: Path) -> bytes:
 def _is_excluded(path: Path) -> bool:
     """Whether the functions can run without this file. ``path`` is relative to the install
     folder."""
-    top_folder, stem = path.parts[0], path.name.partition(".")[0]
+    top_folder = path.parts[0]
+    stem = path.name.partition(".")[0]
     return (
         top_folder == "bin"
         or (top_folder.endswith(".dist-info") and path.name != _METADATA)
@@ -155,5 +156,6 @@ def _run(*command: str, folder: Path) -> None:
         ) from None
     if process.returncode:
         raise CannotBuild(
-            f"`{' '.join(command[:3])}` exited with status {process.returncode}: {process.stderr.strip()}"
+            f"`{' '.join(command[:3])}` exited with status {process.returncode}: "
+            f"{process.stderr.strip()}"
         )

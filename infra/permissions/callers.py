@@ -19,7 +19,8 @@ class Needs:
 
     def each(self) -> list[str]:
         """Return the actions, each with its service prefix, such as ``ecs:ListTasks``."""
-        actions, service = [], ""
+        actions = []
+        service = ""
         for word in self.actions.split():
             prefix, _, action = word.rpartition(":")
             service = prefix or service

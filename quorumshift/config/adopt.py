@@ -281,8 +281,8 @@ def _check_required_keys(
             verb, pronoun = ("is", "it") if len(missing) == 1 else ("are", "them")
             source.refuse(
                 f"adopt.{name}",
-                f"requires {' and '.join(missing)}, which {verb} missing. Add {pronoun} to [adopt], "
-                "or remove this key",
+                f"requires {' and '.join(missing)}, which {verb} missing. Add {pronoun} to "
+                "[adopt], or remove this key",
             )
 
 
@@ -330,7 +330,8 @@ def _check_subnets(configuration: Configuration, source: ConfigSource) -> None:
             "the key",
         )
     for name, purpose in subnet_keys:
-        if len(getattr(adopt, name)) < (2 if configuration.counts_votes else 1):
+        min_subnets = 2 if configuration.counts_votes else 1  # 1 for a declared server or Kafka
+        if len(getattr(adopt, name)) < min_subnets:
             source.refuse(
                 f"adopt.{name}",
                 f"must list at least two subnets in different Availability Zones for {purpose}. "

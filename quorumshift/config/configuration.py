@@ -101,8 +101,8 @@ class Configuration:
 
     @property
     def membership(self) -> str:
-        """``cluster.membership``, if it's set. The default is static for a declared server, and for
-        one service per node without a bootstrap API. Otherwise, it's managed."""
+        """``cluster.membership``, if it's set. The default is static if votes aren't counted, or
+        with one service per node and no bootstrap API. Otherwise, it's managed."""
         has_fixed_nodes = self.cluster.services and not self.raft.bootstrap_port
         return self.cluster.membership or (
             STATIC if has_fixed_nodes or not self.counts_votes else MANAGED
@@ -110,12 +110,13 @@ class Configuration:
 
     @property
     def counts_votes(self) -> bool:
-        """Whether quorumshift can read which nodes are voters. It can't for a declared server."""
+        """Whether quorumshift tracks the server's voters and quorum. For a declared server or
+        Kafka, it only asks whether each node is ready and may stop."""
         return choices.kind_rules(self.raft.dialect).counts_votes
 
     @property
     def pooled(self) -> bool:
-        """Whether this is a declared server with an ECS service that runs more than one node."""
+        """Whether an ECS service runs several nodes of a server whose votes aren't counted."""
         return not self.counts_votes and len(self.ecs_services) < self.service.desired_count
 
     @property

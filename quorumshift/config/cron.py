@@ -93,7 +93,9 @@ def _check_numbers(text: str, field: _Field) -> None:
     for part in text.split(","):
         span, slash, step = part.partition("/")
         first, dash, last = span.partition("-")
-        if span != "*" or not (slash or part == text):
+        # Without a step, * is valid only as the whole field.
+        is_valid_wildcard = span == "*" and (slash or part == text)
+        if not is_valid_wildcard:
             low = _parse_number(first, text, field)
             if dash and low > _parse_number(last, text, field):
                 raise ValueError(

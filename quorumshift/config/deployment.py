@@ -483,7 +483,8 @@ def _check_time_zones(configuration: Configuration, source: ConfigSource) -> Non
 
 
 def _check_alarms(configuration: Configuration, source: ConfigSource) -> None:
-    own_alarms, period = configuration.alarms.own, configuration.alarms.period_seconds
+    own_alarms = configuration.alarms.own
+    period = configuration.alarms.period_seconds
     for alarm in own_alarms:
         if match := re.fullmatch(r"arn:aws[a-z-]*:cloudwatch:[a-z0-9-]+:\d{12}:alarm:(.+)", alarm):
             source.refuse("alarms.own", f'must list alarm names, not ARNs. Use "{match[1]}"')
@@ -495,10 +496,12 @@ def _check_deadline(configuration: Configuration, source: ConfigSource) -> None:
     """Check that the deadline exceeds the minutes that a deployment spends shifting traffic,
     waiting for metrics and keeping the blue tasks."""
     deployment = configuration.deployment
-    wait, deadline = deployment.minutes_after_traffic, deployment.deadline_minutes
+    wait = deployment.minutes_after_traffic
+    deadline = deployment.deadline_minutes
     shift = minutes_in_all(deployment.config)
     metric_wait = analysis_minutes(configuration.checks)
-    if (needed := shift + metric_wait + wait) >= deadline:
+    needed = shift + metric_wait + wait
+    if needed >= deadline:
         source.refuse(
             "deployment.deadline_minutes",
             f"must be more than {needed}, not {deadline}. The traffic shift takes {shift} minutes "

@@ -20,8 +20,11 @@ from quorumshift.config.template_json import encode_for_template
 def list_tables() -> Iterator[tuple[str, type[Any]]]:
     """Yield each table's name and class, including the tables of servers and engines."""
     for table, (_, hint) in sections(Configuration).items():
-        yield table, next(iter(typing.get_args(hint)), hint)  # a tuple, for a table that repeats
-        for name, extension in rooms(table).items() if table in SELECTORS else ():
+        item_types = typing.get_args(hint)  # an array of tables has the type tuple[Table, ...]
+        yield table, item_types[0] if item_types else hint
+        if table not in SELECTORS:  # only the tables that select a server or engine have subtables
+            continue
+        for name, extension in rooms(table).items():
             if extension.table:
                 yield f"{table}.{name}", extension.table
 

@@ -208,7 +208,8 @@ def check_secret(secret: str) -> None:
     AWS reads a name that ends like an ARN as an ARN (AWS Secrets Manager User Guide, "Finding a
     secret from a partial ARN"), and access to an ARN without its suffix cannot be granted.
     """
-    is_arn, has_suffix = secret.startswith("arn:"), re.search(r"-[A-Za-z0-9]{6}$", secret)
+    is_arn = secret.startswith("arn:")
+    has_suffix = re.search(r"-[A-Za-z0-9]{6}$", secret)
     if "rds!" in secret:  # the name prefix of the secrets that Amazon RDS manages
         raise ValueError(
             "cannot be an RDS-managed secret. RDS rotates the password every seven days, and "

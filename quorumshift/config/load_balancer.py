@@ -135,9 +135,10 @@ def _check_paths(configuration: Configuration, source: ConfigSource) -> None:
     length."""
     service = configuration.service
     if not configuration.trial_path and not service.websocket_path:
+        health_port, _ = service.health
         source.refuse(
             "service.trial_path",
-            f"is missing. The health check uses port {service.health[0]}, so the lifecycle hooks "
+            f"is missing. The health check uses port {health_port}, so the lifecycle hooks "
             f"have no path to test on port {service.port}. Set service.trial_path or "
             "service.websocket_path",
         )

@@ -2,7 +2,7 @@
 
 Some keys apply to only one kind of server, but are declared here because they're public parameters
 of these classes. That server's ``config`` module lists them as ``exclusive``, and checks them.
-``counts_votes`` is true for every server except a declared one, whose voters are unknown.
+``counts_votes`` is false for declared servers and Kafka, which are guarded by node readiness.
 """
 
 from __future__ import annotations
@@ -258,7 +258,7 @@ class Database:
     @property
     def certificates(self) -> str:
         """The path of the CA file, or an empty string if there is none or TLS is off."""
-        return self.ca_file if self.tls == TLS[0] else ""
+        return self.ca_file if self.tls == VERIFY_FULL else ""
 
     @property
     def secret_of_functions(self) -> str:
@@ -307,17 +307,19 @@ def _check_snapshots(configuration: Configuration, source: ConfigSource) -> None
 def _check_policy(configuration: Configuration, source: ConfigSource) -> None:
     """Check that the cluster is large enough for the safety rules, and that locks last long
     enough."""
-    count, raft = configuration.service.desired_count, configuration.raft
+    count = configuration.service.desired_count
+    raft = configuration.raft
     counts_votes = choices.kind_rules(raft.dialect).counts_votes
     if counts_votes and raft.minimum_voters > count:
         source.refuse(
             "raft.minimum_voters",
             f"must be at most service.desired_count ({count}), not {raft.minimum_voters}",
         )
-    if counts_votes and raft.tolerance > (count - 1) // 2:
+    max_tolerance = (count - 1) // 2
+    if counts_votes and raft.tolerance > max_tolerance:
         source.refuse(
             "raft.tolerance",
-            f"must be at most {(count - 1) // 2}, not {raft.tolerance}. A cluster of {count} "
+            f"must be at most {max_tolerance}, not {raft.tolerance}. A cluster of {count} "
             "voters cannot tolerate more failures than that",
         )
     if (minutes := raft.lock_minutes) < SHORTEST_MINUTES:
@@ -330,11 +332,13 @@ def _check_policy(configuration: Configuration, source: ConfigSource) -> None:
 
 
 def _check_connections(configuration: Configuration, source: ConfigSource) -> None:
-    """Reject conflicting ports, except for a declared server, and a ``tls_name`` without TLS."""
+    """Reject conflicting ports if the server's votes are counted, and ``tls_name`` without TLS."""
     service, raft = configuration.service, configuration.raft
-    keys_by_port = {service.health[0]: "service.health_port", service.port: "service.port"}
+    health_port, _ = service.health
+    keys_by_port = {health_port: "service.health_port", service.port: "service.port"}
     for name in ("port", "peer_port", "recovery_port", "bootstrap_port"):
-        key_path, port = f"raft.{name}", getattr(raft, name)
+        key_path = f"raft.{name}"
+        port = getattr(raft, name)
         if (
             port
             and port in keys_by_port

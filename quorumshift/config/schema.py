@@ -57,9 +57,7 @@ class ConfigSource:
         """Raise ``InvalidConfiguration`` for a key or table, with its file and line. If an option
         set the key or any part of the table, the message says so instead."""
         paths = {key_path, key_path.partition("[")[0]}
-        if any(
-            override in paths or override.startswith(f"{key_path}.") for override in self.overridden
-        ):
+        if any(key in paths or key.startswith(f"{key_path}.") for key in self.overridden):
             raise InvalidConfiguration(f"{key_path} (set by an option) {problem}")
         name = key_path if len(key_path) <= 200 else key_path[:197] + "..."
         raise InvalidConfiguration(f"{self.place(key_path)}: {name} {problem}")
@@ -178,17 +176,17 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
     """Validate a table's values, and build its dataclass.
 
     ``[raft]`` and ``[deployment]`` may contain a subtable for the selected server or engine, such
-    as ``[raft.vault]``, which is read into the ``options`` field. Any other's subtable is rejected.
+    as ``[raft.vault]``, which is read into the ``options`` field. Other subtables are rejected.
     """
     if not isinstance(values, dict):
         source.refuse(table, f"must be a table ([{table}]), not {_format_value(values)}")
-    hints, keys, arguments = key_types(table_class), keys_of(table_class), {}
+    hints = key_types(table_class)
+    keys = keys_of(table_class)
+    arguments = {}
     subtables = {}
     if table in SELECTORS:
         subtables = {
-            name: subtable_class.table
-            for name, subtable_class in rooms(table).items()
-            if subtable_class.table
+            name: extension.table for name, extension in rooms(table).items() if extension.table
         }
     known_names = [*keys, *subtables]
     for name in values:
@@ -198,7 +196,8 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
                 f"is not a known key. Valid keys in [{table}]: {', '.join(known_names)}",
             )
     for name, key_field in keys.items():
-        key_path, rule = f"{table}.{name}", rule_of(key_field)
+        key_path = f"{table}.{name}"
+        rule = rule_of(key_field)
         if name in values:
             arguments[name] = _read_value(hints[name], rule, values[name], key_path, source)
         elif (
@@ -212,9 +211,9 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
         for name in rooms(table):
             if name != selected_name and values.get(name):
                 source.refuse(f"{table}.{name}", f'requires {table}.{selector} = "{name}"')
-        if extension := subtables.get(selected_name):
+        if subtable_class := subtables.get(selected_name):
             arguments["options"] = _read_table(
-                extension, f"{table}.{selected_name}", values.get(selected_name, {}), source
+                subtable_class, f"{table}.{selected_name}", values.get(selected_name, {}), source
             )
     return table_class(**arguments)
 
@@ -293,7 +292,7 @@ def _normalize_text(rule: KeyRule, text: str, key_path: str, source: ConfigSourc
     # Only commands have ``repeats``, and their own pattern rejects NUL.
     if not rule.repeats and (match := re.search(control_pattern, text)):
         source.refuse(key_path, f"must not contain the control character U+{ord(match[0]):04X}")
-    if "${Token[" in text and source.text:  # only in a file: a CDK app may pass real tokens
+    if "${Token[" in text and source.text:  # only a file has ``source.text``
         source.refuse(key_path, "must not contain ${Token[, which is reserved by the CDK")
     if rule.verbatim:
         return text

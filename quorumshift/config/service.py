@@ -446,9 +446,10 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
 
 
 def _check_desired_count(configuration: Configuration, source: ConfigSource) -> None:
+    """Require 3, 5, 7 or 9 voters. A declared server or Kafka only needs more than one node."""
     count = configuration.service.desired_count
     key_path = "service.desired_count"
-    if not choices.kind_rules(configuration.raft.dialect).counts_votes:  # a declared server
+    if not choices.kind_rules(configuration.raft.dialect).counts_votes:
         if count == 1:
             source.refuse(
                 key_path,
@@ -503,7 +504,8 @@ def _check_fargate_capacity(configuration: Configuration, source: ConfigSource) 
 
 
 def _check_scaling(configuration: Configuration, source: ConfigSource) -> None:
-    scaling, count = configuration.scaling, configuration.service.desired_count
+    scaling = configuration.scaling
+    count = configuration.service.desired_count
     if scaling.enabled and not scaling.minimum <= count <= scaling.maximum:
         source.refuse(
             "scaling.minimum" if count < scaling.minimum else "scaling.maximum",
@@ -530,7 +532,8 @@ def _check_commands(configuration: Configuration, source: ConfigSource) -> None:
 
 def _check_variables(configuration: Configuration, source: ConfigSource) -> None:
     """Check that no environment variable is set twice, and that no secret is in plain text."""
-    service, provided = configuration.service, configuration.provided_variables
+    service = configuration.service
+    provided = configuration.provided_variables
     tables_by_variable: dict[str, str] = {}
     if service.kms_key_variable:
         provided = {**provided, service.kms_key_variable: "the ARN of service.kms_key_variable"}
