@@ -29,7 +29,7 @@ Imports go from the top of this table to the bottom. ``scripts/imports.toml`` ha
 ``ports``     The interfaces for all I/O
 ``registry``  Looks up a server or an engine by name
 ``config``    Reads and validates ``quorumshift.toml``
-``domain``    Pure decision logic, such as judging health and planning a handover
+``domain``    Pure decision logic, such as assessing health and planning a handover
 ============  ==========================================================================
 
 ``launcher`` is separate from these layers. It runs in the server's container.

@@ -1,7 +1,7 @@
-"""Where the CDK app, the handlers and the rendered state machines are.
+"""Locates the CDK app, the Lambda handlers and the rendered state machines.
 
-In a checkout they are beside this package; an installed distribution holds them inside it, so that
-their names cannot clash with other packages.
+In a checkout, their folders are beside this package. An installed distribution has them inside the
+package, so that their names can't clash with other packages.
 """
 
 from __future__ import annotations
@@ -10,13 +10,13 @@ import sys
 from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
-_INSIDE = _PACKAGE / "_bundle"
+_INSTALLED_BUNDLE = _PACKAGE / "_bundle"
 NOT_FOR_LAMBDA = ("adopt", "cli", "doctor", "install", "launcher", "probe", "report", "selftest")
-"""The subpackages that stay out of the functions' zip, also inside a server kind. An import
+"""The subpackages that are excluded from the Lambda zip, even within a server's package. An import
 contract keeps handlers from importing them."""
-_PARTS = ("doctor.py", "restore.py")
-"""An engine's or a server kind's part of ``doctor`` or of ``recover``."""
-_OF_COMMANDS = (
+_CLI_ONLY_FILE_NAMES = ("doctor.py", "restore.py")
+"""The files in which an engine or a server extends the ``doctor`` or ``recover`` command."""
+_CLI_ONLY_MODULES = (
     "cdk.py",
     "starter.py",
     "adapters/aws/ecs/architecture.py",
@@ -31,29 +31,34 @@ _OF_COMMANDS = (
     "servers/declared/only_copy.py",
     "usecases/stopping.py",
 )
-"""Single modules that only the commands or a CDK app load."""
+"""Other modules that only the CLI or a CDK app loads."""
 
 
 def root() -> Path:
-    """The folder that holds ``infra``, ``tasks``, ``workflows`` and the examples."""
-    return _INSIDE if _INSIDE.is_dir() else _PACKAGE.parent
+    """Return the folder that holds ``infra``, ``tasks``, ``workflows`` and the examples."""
+    return _INSTALLED_BUNDLE if _INSTALLED_BUNDLE.is_dir() else _PACKAGE.parent
 
 
 def sources() -> Path:
-    """The folder that holds this package."""
+    """Return the folder that holds the ``quorumshift`` package."""
     return _PACKAGE.parent
 
 
 def function_sources(root: Path) -> dict[str, Path]:
-    """Name in the functions' zip → file. ``root``: the folder that holds ``tasks``."""
+    """Return the source files for the Lambda zip, keyed by their paths in the zip.
+
+    ``root`` is the folder that holds ``tasks``. If it also has a ``quorumshift`` folder, that copy
+    is used instead of the running package.
+    """
     package = root / _PACKAGE.name if (root / _PACKAGE.name).is_dir() else _PACKAGE
-    left_out = {*NOT_FOR_LAMBDA, _INSIDE.name}
+    excluded_folders = {*NOT_FOR_LAMBDA, _INSTALLED_BUNDLE.name}
     return {
         file.relative_to(folder.parent).as_posix(): file
         for folder in (root / "tasks", package)
         for file in folder.rglob("*.py")
-        if left_out.isdisjoint(file.relative_to(folder).parts) and file.name not in _PARTS
-        if file.relative_to(folder).as_posix() not in _OF_COMMANDS
+        if excluded_folders.isdisjoint(file.relative_to(folder).parts)
+        and file.name not in _CLI_ONLY_FILE_NAMES
+        if file.relative_to(folder).as_posix() not in _CLI_ONLY_MODULES
     }
 
 

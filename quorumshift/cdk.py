@@ -1,6 +1,6 @@
-"""For a CDK app of your own: everything that deploys one service, as one construct.
+"""Provides one construct that adds a service and its deployment pipeline to your own CDK app.
 
-Needs the extra ``cdk``. ``examples/cdk/app.py`` shows it.
+It requires the ``cdk`` extra. See ``examples/cdk/app.py`` for an example.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from quorumshift.config import Configuration, checked, load
 
 bundle.importable()
 
-from infra.bundled_node import use_bundled_node  # noqa: E402 # found once it is importable
+from infra.bundled_node import use_bundled_node  # noqa: E402 # needs the import path set above
 
-use_bundled_node()  # unless the app has imported the CDK before, with a Node of its own
+use_bundled_node()  # has no effect if the app has already imported the CDK with its own Node.js
 
-from constructs import Construct  # noqa: E402 # as the next
+from constructs import Construct  # noqa: E402 # Node.js must be chosen first
 
 from infra.packaging.packages import Artifacts  # noqa: E402 # as above
 from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks  # noqa: E402 # as above
@@ -26,8 +26,10 @@ from infra.tags import give_way  # noqa: E402 # as above
 
 
 class Deployments(Construct):
-    """The stacks of one service, with their own names: network, service and deployment. What is
-    adopted is not created (``docs/reference/configuration.md``)."""
+    """The network, service and deployment stacks of one service, under their usual names.
+
+    Adopted resources aren't created (``docs/reference/configuration.md``).
+    """
 
     def __init__(
         self,
@@ -37,17 +39,19 @@ class Deployments(Construct):
         *,
         libraries: Path | None = None,
     ) -> None:
-        """``service``: its configuration, or the path of its ``quorumshift.toml``. ``libraries``: a
-        folder that contains ``python/``, for the functions' layer; without it the package registry
-        is asked.
+        """Package the Lambda functions, and add the service's stacks.
+
+        ``service``: the service's configuration, or the path of its ``quorumshift.toml``.
+        ``libraries``: a folder that contains ``python/``, for the Lambda layer. By default, the
+        libraries are downloaded from the package registry.
 
         Raises ``InvalidConfiguration``, and ``CannotBuild`` if the libraries cannot be downloaded.
         """
         super().__init__(scope, id)
-        described = checked(service) if isinstance(service, Configuration) else load(service)
+        configuration = checked(service) if isinstance(service, Configuration) else load(service)
         folder = tempfile.TemporaryDirectory(prefix="quorumshift-code-")
         atexit.register(folder.cleanup)  # the app is synthesized after this returns
         packages = LambdaPackages(Path(folder.name), libraries)
-        code, layer = packages.code(described), packages.layer(described)
-        add_stacks(self, described, Artifacts(code, WORKFLOWS, layer))
-        give_way(self)
+        code, layer = packages.code(configuration), packages.layer(configuration)
+        add_stacks(self, configuration, Artifacts(code, WORKFLOWS, layer))
+        give_way(self)  # drop our role tags that differ from the app's only in case

@@ -1,7 +1,8 @@
-"""Lists what each function needs: time, memory, the network, and IAM actions.
+"""Lists what each Lambda function requires: time, memory, network access and IAM actions.
 
-Where the actions depend on the engine, a function states a :class:`Need`, and ``EngineFunctions``
-says which actions meet it. What a state's function does is in ``quorumshift/states.py``.
+Where the actions depend on the engine, a function lists a :class:`Need`, which ``EngineFunctions``
+maps to that engine's actions. A suffix such as ``#task`` distinguishes grants of the same action on
+different resources. ``quorumshift/states.py`` describes what each state's function does.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ if TYPE_CHECKING:
 
 
 class Need(StrEnum):
-    """What a function does with the engine."""
+    """An operation whose IAM actions depend on the engine."""
 
     READ_TASK_SETS = auto()
     """Find out which deployment started a task, beyond what DescribeServices returns."""
@@ -58,18 +59,20 @@ class Need(StrEnum):
 class FunctionSpec:
     """The requirements of one Lambda function.
 
-    ``name``: of its state or hook, or its own.
-    ``actions``: IAM actions and needs; ``infra/permissions`` says on which resources.
-    ``description``: what the AWS console shows; a state's function has its state's comment.
-    ``reaches_nodes``: it talks to the service's nodes, so it runs in the VPC.
-    ``settles``: it waits for the cluster, so the times of the policy are added to its timeout.
-    ``timeout_seconds``: a state's own timeout is a little longer, so that Lambda reports a function
-    that takes too long, by name.
-    ``memory``: megabytes.
-    ``reserved``: its reserved concurrency: how many may run at once, however busy the account is,
-    and no more. 0: none is reserved.
-    ``role``: functions with the same one share a role and a log group. Empty: it has its own.
-    ``module``: the module with its ``handler``. By default the function's file in ``tasks/``.
+    ``name``: the function's name, which matches its state or hook if it has one.
+    ``actions``: IAM actions and needs. ``infra/permissions`` chooses their resources.
+    ``description``: shown in the AWS console. A state's function uses the state's comment.
+    ``reaches_nodes``: the function connects to the service's nodes, so it runs in the VPC.
+    ``settles``: the function waits for the cluster to settle, so the policy's waiting times are
+    added to its timeout.
+    ``timeout_seconds``: the Lambda timeout. The state's timeout is a little longer, so that the
+    error comes from Lambda and names the function.
+    ``memory``: in megabytes.
+    ``reserved``: the reserved concurrency, or 0 for none. This many invocations can run at once
+    however busy the account is, and no more.
+    ``role``: functions with the same value share an IAM role and a log group. If it's empty, the
+    function has its own.
+    ``module``: the module that defines ``handler``, by default the function's file in ``tasks/``.
     """
 
     name: str
@@ -87,23 +90,26 @@ class FunctionSpec:
         object.__setattr__(self, "module", self.module or module(self.name))
 
     def log_group(self, names: Names) -> str:
-        """Return its log group. A command names that of a function that it has called in vain, so
-        those have their own."""
+        """Return the name of the function's log group.
+
+        Functions that share a role also share a log group, except for those that the CLI invokes,
+        because its errors point to the failed function's own log group.
+        """
         if self.role and self.name not in (OBSERVE, RECOVER, SAVE_SNAPSHOT):
             return names.shared_logs
         return f"/aws/lambda/{names.function(self.name)}"
 
 
 TAG_A_TASK = "ecs:TagResource#task"
-"""``ecs:TagResource`` on a running task. Without ``#task``: on a revision that is registered."""
+"""``ecs:TagResource`` on a running task. Without ``#task``, it applies to a new revision."""
 
 
-def action_of(granted: str) -> str:
-    """The IAM action itself, without the part that distinguishes two grants of it."""
-    return granted.partition("#")[0]
+def action_of(grant: str) -> str:
+    """Return the plain IAM action, without a suffix such as ``#task``."""
+    return grant.partition("#")[0]
 
 
-# What the actions are for, so that functions can be granted a purpose rather than single actions.
+# IAM actions, grouped by purpose so that functions don't have to list them one by one.
 READ_TASKS = (
     "ecs:DescribeServices",
     "ecs:DescribeTaskDefinition",
@@ -163,13 +169,12 @@ NOTIFY_SECONDS = 10
 LONGEST_SECONDS = 900
 """Lambda's maximum timeout, for functions that keep retrying while AWS is unreachable
 (``quorumshift/usecases/retries.py``)."""
-_SNAPSHOT_MEMORY = 1769
+_SNAPSHOT_MEMORY_MB = 1769
 """The memory in MB of functions that save or restore a snapshot, enough for a whole vCPU (Lambda
 Developer Guide, "Configure Lambda function memory")."""
-_RESERVED = 2
-"""The reserved concurrency of functions that cannot wait: CodeDeploy gives a hook an hour, and the
-watchdog acts when others have failed. One for the deployment that runs, one for an earlier
-deployment that has not ended."""
+_RESERVED_CONCURRENCY = 2
+"""For functions that can't wait: CodeDeploy gives a hook an hour, and the watchdog acts when other
+functions have failed. It covers the current deployment and an earlier one that hasn't ended."""
 
 _DEPLOY = (
     FunctionSpec("ValidateRequest", (Need.LIST_DEPLOYMENTS,)),
@@ -223,7 +228,7 @@ _DEPLOY = (
         READ_TASKS,
         reaches_nodes=True,
         timeout_seconds=890,
-        memory=_SNAPSHOT_MEMORY,
+        memory=_SNAPSHOT_MEMORY_MB,
     ),
     FunctionSpec(
         RUN_PRE_DEPLOY,
@@ -319,7 +324,7 @@ _HANDOVER = (
 )
 
 _HOOKS = tuple(
-    replace(spec, timeout_seconds=LONGEST_SECONDS, reserved=_RESERVED)
+    replace(spec, timeout_seconds=LONGEST_SECONDS, reserved=_RESERVED_CONCURRENCY)
     for spec in (
         FunctionSpec(
             "BeforeInstall",
@@ -379,7 +384,7 @@ _WATCHDOG = FunctionSpec(
     "Resumes or cleans up stopped executions, and reports failure for crashed hooks",
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
-    reserved=_RESERVED,
+    reserved=_RESERVED_CONCURRENCY,
 )
 _RECONCILE = FunctionSpec(
     RECONCILE,
@@ -421,7 +426,7 @@ _RECOVER = FunctionSpec(
     "Plans recovery from quorum loss, and runs the plan after the operator confirms twice",
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
-    memory=_SNAPSHOT_MEMORY,
+    memory=_SNAPSHOT_MEMORY_MB,
     reserved=1,  # as a mutex: two recoveries could each start a cluster, on different tasks
 )
 _WAKE = FunctionSpec(
@@ -440,7 +445,7 @@ FUNCTIONS = tuple(spec.name for spec in SPECS)
 _ANALYSE = ("cloudwatch:GetMetricData", *_MEASURE_TRAFFIC, *WRITE_EVIDENCE)
 POLL = "PollDeployment"
 COMPARE_METRICS = {POLL: _ANALYSE}
-"""Function → its further actions if the team's checks compare metrics."""
+"""Each function's additional actions if the user's ``[[checks]]`` compare metrics."""
 COMMAND_STEPS = {
     "ClaimService": ("ecs:DescribeTasks", "ecs:ListTasks"),
     RUN_COMMAND_STEP: (
@@ -462,11 +467,11 @@ BOOTSTRAP = {
     KEEP: _BOOTSTRAP,
     RECOVER: _BOOTSTRAP,
 }
-"""Function → its further actions if the functions bootstrap the cluster."""
+"""Each function's additional actions if quorumshift bootstraps the cluster."""
 DAILY_SNAPSHOTS = {SAVE_SNAPSHOT: (Need.LIST_DEPLOYMENTS, *_READ_EVIDENCE, *WRITE_EVIDENCE)}
 """Each function's additional actions if a blue/green service saves daily snapshots."""
 END_THE_LEADER = {"Act": ("ecs:StopTask",)}
-"""Function → its further actions if the Raft cannot move leadership."""
+"""Each function's additional actions if the server can't transfer leadership."""
 SLACK_SPEC = FunctionSpec(
     # It runs outside the VPC, because it must reach the internet. Its secret is not the one that
     # READ_SECRET is for, so infra/deployment/functions.py grants it.
@@ -482,24 +487,28 @@ PINGED = tuple(name for name in PACKAGES if name != KEEP)
 
 
 class EngineFunctions(NamedTuple):
-    """The functions of one engine.
+    """Describes how one engine uses the Lambda functions.
 
-    ``run_checks``: those that run the team's own checks.
-    ``actions``: the IAM actions that meet each need. A missing need takes none.
-    ``specs``: makes its functions, by name, from those of an engine with hooks.
-    ``unused``: returns those of them that a configuration does not get.
-    ``async_hooks``: the hooks that it invokes without waiting for them.
+    ``run_checks``: the names of the functions that run the user's ``[[checks]]``.
+    ``actions``: the IAM actions for each need. A need that isn't listed requires none.
+    ``specs``: converts the default specs, which suit an engine with hooks, to this engine's. Both
+    are keyed by name.
+    ``unused``: returns the names of the functions that a configuration doesn't need.
+    ``async_hooks``: the hooks that the engine invokes asynchronously.
     """
 
     run_checks: tuple[str, ...]
     actions: Mapping[Need, tuple[str, ...]] = MappingProxyType({})
-    specs: Callable[[dict[str, FunctionSpec]], dict[str, FunctionSpec]] = lambda usual: usual
+    specs: Callable[[dict[str, FunctionSpec]], dict[str, FunctionSpec]] = lambda specs: specs
     unused: Callable[[Configuration], set[str]] = lambda _: set()
     async_hooks: tuple[str, ...] = ()
 
     def resolve(self, actions: Iterable[str]) -> tuple[str, ...]:
-        """Replace each need with the engine's IAM actions."""
-        groups = (self.actions.get(one, ()) if isinstance(one, Need) else (one,) for one in actions)
+        """Replace each need with the engine's IAM actions, and remove duplicates."""
+        groups = (
+            self.actions.get(entry, ()) if isinstance(entry, Need) else (entry,)
+            for entry in actions
+        )
         return tuple(dict.fromkeys(action for group in groups for action in group))
 
 
@@ -510,19 +519,24 @@ class HasFunctions(Protocol):
     def functions(self) -> EngineFunctions: ...
 
 
-def waiting_for_handover(usual: dict[str, FunctionSpec]) -> dict[str, FunctionSpec]:
-    """Adapt the functions to an engine whose last hook the handover cannot complete. That hook then
-    observes the votes and the alarms itself. In a rollback it starts the reverse handover."""
-    last = usual[HOOKS[-1]]
-    actions = (*last.actions, *READ_TASKS, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
-    return usual | {last.name: replace(last, actions=actions, reaches_nodes=True)}
+def waiting_for_handover(specs: dict[str, FunctionSpec]) -> dict[str, FunctionSpec]:
+    """Return the specs with extra permissions and access to the nodes for the last hook.
+
+    This is for an engine that doesn't let the handover report that hook's result. The hook then
+    polls the voters and the alarms itself, and starts the reverse handover in a rollback.
+    """
+    last_hook = specs[HOOKS[-1]]
+    actions = (*last_hook.actions, *READ_TASKS, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
+    return specs | {last_hook.name: replace(last_hook, actions=actions, reaches_nodes=True)}
 
 
 def specs_for(engine: HasFunctions) -> dict[str, FunctionSpec]:
     """Return the functions' specs by name, with each need resolved to IAM actions."""
-    own = engine.functions
-    specs = own.specs({spec.name: spec for spec in SPECS})
-    return {name: replace(one, actions=own.resolve(one.actions)) for name, one in specs.items()}
+    functions = engine.functions
+    specs = functions.specs({spec.name: spec for spec in SPECS})
+    return {
+        name: replace(spec, actions=functions.resolve(spec.actions)) for name, spec in specs.items()
+    }
 
 
 def specs_of(configuration: Configuration) -> dict[str, FunctionSpec]:
@@ -536,13 +550,16 @@ def specs_of(configuration: Configuration) -> dict[str, FunctionSpec]:
 
 
 def permitted(configuration: Configuration, actions: Iterable[str]) -> list[str]:
-    """Return those of a role's actions that it gets. A guard that only observes may only read ECS
-    and its scaling, and may pass no role."""
+    """Return the actions that a role may be granted.
+
+    That's all of them, except that an observe-only guard may not change ECS or auto scaling, or
+    pass a role.
+    """
 
     def changes_ecs(action: str) -> bool:
         service, _, verb = action.partition(":")
         reads = verb.startswith(("Describe", "Get", "List"))
         return service in ("ecs", "application-autoscaling", "iam") and not reads
 
-    observes = configuration.deployment.observe_only
-    return [action for action in actions if not (observes and changes_ecs(action))]
+    observe_only = configuration.deployment.observe_only
+    return [action for action in actions if not (observe_only and changes_ecs(action))]

@@ -18,10 +18,12 @@ from pathlib import PurePath
 from quorumshift.domain.text import as_json, one_line
 
 _IDS: ContextVar[Mapping[str, str] | None] = ContextVar("ids", default=None)
+"""The current Lambda invocation's IDs, or ``None`` outside an invocation."""
 
 
 class _Handler(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
+        """Print the record as JSON during an invocation, and as plain text otherwise."""
         ids = _IDS.get()
         try:
             if ids is None:

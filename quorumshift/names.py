@@ -15,34 +15,37 @@ HOOKS = (
     "BeforeAllowTraffic",
     "AfterAllowTraffic",
 )
-"""The lifecycle events of CodeDeploy that call a hook of ours, in their order."""
+"""The CodeDeploy lifecycle events that invoke our hooks, in order."""
 WATCHDOG = "Watchdog"
 RECONCILE = "Reconcile"
 KEEP = "Keep"
 EVENT_HANDLERS = (WATCHDOG, RECONCILE, KEEP)
 """The functions that EventBridge calls."""
 WAKE = "Wake"
-"""The function that ends a wait of ``deploy`` early."""
+"""The function that wakes the ``deploy`` state machine early from a wait."""
 RECOVER = "Recover"
 """The function that `quorumshift recover` calls."""
 SLACK = "Slack"
 """The function that posts messages to Slack."""
 RELEASE_LOCKS = "ReleaseLocks"
 """The function that CloudFormation calls when it deletes a guard's stack."""
-_MEASURES = ("response-time", "failed-requests", "unhealthy-hosts")
+_ALARM_METRICS = ("response-time", "failed-requests", "unhealthy-hosts")
 """The metrics that the alarms of each target group watch."""
 PING = {"quorumshift": "ping"}
 """The event that keeps a function active. The handler returns at once."""
 WATCH = "watch"
-"""How the name of an execution begins that only observes the voters after a deployment."""
+"""The name prefix of an execution that only observes the voters after a deployment."""
 GUARDS = "the guard of its rolling deployments"
-"""How the description of a guard's stack ends, in every release."""
+"""The end of a guard stack's description, which is the same in every release."""
 BLUE_GREEN_DEPLOYMENTS = "its blue/green deployments"
-"""How the description of a blue/green deployment stack ends."""
-STORED, PLACE = "quorumshift:configuration", "quorumshift:path"
-"""The metadata with a guard's configuration, and with the path of its stack in the CDK app."""
+"""The end of a blue/green deployment stack's description."""
+PLACE = "quorumshift:path"
+"""The template metadata key for the path of a guard's stack in the CDK app."""
+STORED = "quorumshift:configuration"
+"""The template metadata key for a guard's configuration."""
 STORED_BLUE_GREEN = "quorumshift:blue-green-configuration"
-"""The same for a blue/green stack. With ``STORED``, the CLI would mistake it for a guard."""
+"""The template metadata key for a blue/green configuration. If it shared the guard's key, the CLI
+would mistake the stack for a guard."""
 VARIABLES = "variables"
 """The key with which a command asks ``Observe`` for its settings instead of an observation."""
 REVISIONS_IN_USE = "revisionsInUse"
@@ -50,32 +53,32 @@ REVISIONS_IN_USE = "revisionsInUse"
 TRY_HEALTH_CHECK = "tryHealthCheck"
 """The key with which a stack update has ``Observe`` send a new health check to every task."""
 MIGRATE = "migrate"
-"""The key of the event with which a stack has the guard's reconciler fill and try its table."""
+"""The event key with which a stack has the guard's reconciler fill and test its DynamoDB table."""
 FIRST = "first"
-"""A further key of that event: the stack is new, so the evidence log is an earlier guard's."""
+"""Set in a ``MIGRATE`` event if the stack is new, so any evidence log is an earlier guard's."""
 
 
-def kebab(state: str) -> str:
-    """``VerifyRaft`` → ``verify-raft``."""
-    return re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", state).lower()
+def kebab(name: str) -> str:
+    """Convert a name such as ``VerifyRaft`` to ``verify-raft``."""
+    return re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", name).lower()
 
 
-def snake(state: str) -> str:
-    """``VerifyRaft`` → ``verify_raft``."""
-    return kebab(state).replace("-", "_")
+def snake(name: str) -> str:
+    """Convert a name such as ``VerifyRaft`` to ``verify_raft``."""
+    return kebab(name).replace("-", "_")
 
 
-def module(state: str) -> str:
-    """Return the default module of a function's handler: ``tasks.hooks.before_install``."""
-    return f"tasks.hooks.{snake(state)}" if state in HOOKS else f"tasks.{snake(state)}"
+def module(function: str) -> str:
+    """Return a function's default handler module, such as ``tasks.hooks.before_install``."""
+    return f"tasks.hooks.{snake(function)}" if function in HOOKS else f"tasks.{snake(function)}"
 
 
 @dataclass(frozen=True, slots=True)
 class Names:
     """The names of one service's resources in AWS.
 
-    All are made from ``root``, which is ``service.name``. The other fields are the keys of
-    ``[names]``, which documents them.
+    They're derived from ``root``, which is ``service.name`` in the configuration. The other fields
+    are the keys of ``[names]``, which documents them. ``service`` is the ECS service's name.
     """
 
     root: str
@@ -90,24 +93,27 @@ class Names:
     by_region: bool = False
 
     def __post_init__(self) -> None:
-        own = {"cluster": f"{self.root}-cluster", "topic": f"{self.root}-deployments"}
-        for name in fields(self):
-            if getattr(self, name.name) == "":
-                object.__setattr__(self, name.name, own.get(name.name, self.root))
+        """Give each empty name its default, which is usually ``root``."""
+        defaults = {"cluster": f"{self.root}-cluster", "topic": f"{self.root}-deployments"}
+        for field in fields(self):
+            if getattr(self, field.name) == "":
+                object.__setattr__(self, field.name, defaults.get(field.name, self.root))
 
     @property
     def guard(self) -> str:
-        """``root``, if it names the tables, the evidence log and the metrics too; else empty."""
+        """The guard's name if ``by_guard`` is set, or an empty string. It overrides the ECS
+        service's name in ``storage_name``, because two ECS clusters can have services with the same
+        name."""
         return self.root if self.by_guard else ""
 
     @property
     def store(self) -> str:
-        """The name in those of the tables, the evidence log and the metrics."""
+        """The name that the DynamoDB tables, the evidence log and the metrics are named after."""
         return self.guard or self.service
 
     @property
     def stack(self) -> str:
-        """The stack that deploys or guards the service."""
+        """The name of the CloudFormation stack that deploys or guards the service."""
         return f"{self.root}-deployment"
 
     @property
@@ -132,7 +138,8 @@ class Names:
 
     @property
     def pings(self) -> str:
-        """The state machine that keeps the Lambda functions active, and its schedule."""
+        """The name of the state machine that keeps idle Lambda functions active, and of its
+        schedule."""
         return f"{self.root}-pings"
 
     @property
@@ -142,17 +149,17 @@ class Names:
 
     @property
     def canary(self) -> str:
-        """The schedule that deploys the current revision again."""
+        """The name of the schedule that redeploys the current revision."""
         return f"{self.root}-canary"
 
     @property
     def backup(self) -> str:
-        """The schedule of the daily snapshot."""
+        """The name of the schedule that saves the daily snapshot."""
         return f"{self.root}-daily-snapshot"
 
     @property
     def reconciler(self) -> str:
-        """The schedule of the periodic reconciler, the function ``Keep``."""
+        """The name of the schedule that invokes the periodic reconciler (the ``Keep`` function)."""
         return f"{self.root}-keeper"
 
     @property
@@ -182,29 +189,36 @@ class Names:
 
     @property
     def waits(self) -> str:
-        """The queue in which each wait of ``deploy`` leaves its task token."""
+        """The SQS queue in which a waiting ``deploy`` execution leaves its task token, so that the
+        ``Wake`` function can end the wait early."""
         return f"{self.root}-waits"
 
     @property
     def hook_prefix(self) -> str:
-        """What the names of the hooks' functions begin with."""
+        """The name prefix of the hooks' Lambda functions."""
         return f"{self.root}-"
 
     def function(self, name: str) -> str:
-        """Return the function of a state or hook, or one that EventBridge calls."""
+        """Return a Lambda function's name in AWS, such as ``shop-verify-raft`` for
+        ``VerifyRaft``."""
         return f"{self.root}-{kebab(name)}"
 
     @property
     def alarms(self) -> tuple[str, ...]:
-        """All alarms of ours that stop deployments."""
-        return tuple(f"{group}-{one}" for group in (self.blue, self.green) for one in _MEASURES)
+        """The names of the built-in alarms that stop deployments, one per target group and
+        metric."""
+        return tuple(
+            f"{group}-{metric}" for group in (self.blue, self.green) for metric in _ALARM_METRICS
+        )
 
     def dashboard(self, region: str) -> str:
-        """Return the dashboard's name, which all regions of an account share."""
+        """Return the CloudWatch dashboard's name. Dashboards are global to an account, so
+        ``by_region`` appends the region."""
         return f"{self.root}-{region}" if self.by_region else self.root
 
     def github_role(self, region: str) -> str:
-        """Return the name of the role of GitHub Actions, which all regions of an account share."""
+        """Return the name of the IAM role for GitHub Actions. Roles are global to an account, so
+        ``by_region`` appends the region."""
         return f"{self.root}-github-{region}" if self.by_region else f"{self.root}-github"
 
     def ping(self, function: str) -> str:

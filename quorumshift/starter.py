@@ -1,5 +1,8 @@
-"""Makes the files that ``quorumshift init --server`` writes: those in a server kind's folder
-``starter``, and the launcher as one executable file."""
+"""Builds the starter files that ``quorumshift init --server`` writes.
+
+They consist of the templates in a server's ``starter`` folder, and its launcher as one executable
+file.
+"""
 
 from __future__ import annotations
 
@@ -28,37 +31,51 @@ sys.exit(main({server!r}, {module!r}, sys.argv[1:]))
 
 
 def servers() -> tuple[str, ...]:
-    """Return the names of the server kinds that have such files, and those of the presets."""
-    built_in = (name for name in registry.SERVERS if _folder(name).is_dir())
+    """Return the names of the built-in servers that have starter files, and of the presets."""
+    built_in = (name for name in registry.SERVERS if _get_starter_folder(name).is_dir())
     return tuple(dict.fromkeys((*built_in, *presets.names())))
 
 
 def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
-    """Return file name → content, for a service called ``name``. ``engine``: empty for the first
-    that has a configuration. Raises ``InvalidRequest`` if the server kind has none for it."""
+    """Return the starter files' contents by file name, for a service called ``name``.
+
+    A preset gets only a configuration file. ``engine`` defaults to the first engine for which the
+    server has a template. Raises ``InvalidRequest`` if the server has none for the requested
+    engine.
+    """
     if server not in registry.SERVERS:
+        # This is a preset, which needs the rolling engine. Only that engine has a reader class.
         if engine and not registry.engine(engine).reader_class():
             raise InvalidRequest(f"{server} supports only rolling deployments; omit --engine")
         return {CONFIGURATION: with_team_tables(presets.whole_file(server, name)).encode()}
-    folder, default = _folder(server), next(iter(registry.ENGINES))
-    named = {one: CONFIGURATION if one == default else f"{one}.toml" for one in registry.ENGINES}
-    known = {one: folder / file for one, file in named.items() if (folder / file).exists()}
-    configuration = known.get(engine or next(iter(known)))
-    if configuration is None:
+    folder, default_engine = _get_starter_folder(server), next(iter(registry.ENGINES))
+    file_names = {
+        engine_name: CONFIGURATION if engine_name == default_engine else f"{engine_name}.toml"
+        for engine_name in registry.ENGINES
+    }
+    templates = {
+        engine_name: folder / file
+        for engine_name, file in file_names.items()
+        if (folder / file).exists()
+    }
+    template = templates.get(engine or next(iter(templates)))
+    if template is None:
         raise InvalidRequest(
             f"--server {server} has no template for --engine {engine} (available: "
-            f"{' and '.join(known)}); omit --engine"
+            f"{' and '.join(templates)}); omit --engine"
         )
-    text = re.sub(r"\bNAME\b", name, configuration.read_text(encoding="utf-8"))
-    others = (one for one in sorted(folder.iterdir()) if one.is_file() and one.suffix != ".toml")
+    text = re.sub(r"\bNAME\b", name, template.read_text(encoding="utf-8"))
+    other_files = (
+        path for path in sorted(folder.iterdir()) if path.is_file() and path.suffix != ".toml"
+    )
     return {
         CONFIGURATION: with_team_tables(text).encode(),
-        **{one.name: one.read_bytes() for one in others},
+        **{path.name: path.read_bytes() for path in other_files},
         **({LAUNCHER: launcher(server)} if registry.server_kind(server).launcher else {}),
     }
 
 
-def _folder(server: str) -> Path:
+def _get_starter_folder(server: str) -> Path:
     return _SOURCES.joinpath(*registry.SERVERS[server].split("."), "starter")
 
 
@@ -66,26 +83,28 @@ def launcher(server: str) -> bytes:
     """Return a server's launcher as a zip application (PEP 441). The same sources give the same
     bytes."""
     module = registry.server_kind(server).launcher
-    own = Path(*module.split(".")).parent
+    server_launcher_folder = Path(*module.split(".")).parent
     sources = {"__main__.py": _MAIN.format(server=server, module=module).encode()}
-    # The packages above it stay empty: the server kind's own would import quorumshift.
-    sources |= {f"{package.as_posix()}/__init__.py": b"" for package in own.parents[:-1]}
-    for folder in (Path("quorumshift", "launcher"), own):
+    # Parent packages get an empty __init__.py, because the server's would import quorumshift.
+    sources |= {
+        f"{package.as_posix()}/__init__.py": b"" for package in server_launcher_folder.parents[:-1]
+    }
+    for folder in (Path("quorumshift", "launcher"), server_launcher_folder):
         for file in sorted((_SOURCES / folder).glob("*.py")):
             sources[(folder / file.name).as_posix()] = file.read_bytes()
-    sources |= _library("h11")
-    packed = io.BytesIO()
-    packed.write(b"#!/usr/bin/env python3\n")
-    with zipfile.ZipFile(packed, "w") as archive:
+    sources |= _read_library_files("h11")
+    buffer = io.BytesIO()
+    buffer.write(b"#!/usr/bin/env python3\n")
+    with zipfile.ZipFile(buffer, "w") as archive:
         for path, source in sources.items():
             entry = zipfile.ZipInfo(path)
-            entry.create_system = 3  # Unix, also if this is Windows
+            entry.create_system = 3  # Unix, even when built on Windows
             archive.writestr(entry, source, zipfile.ZIP_DEFLATED)
-    return packed.getvalue()
+    return buffer.getvalue()
 
 
-def _library(name: str) -> dict[str, bytes]:
-    """The modules of an installed library of pure Python, and its licence."""
+def _read_library_files(name: str) -> dict[str, bytes]:
+    """Return an installed pure-Python library's modules and licence, by their paths in the zip."""
     return {
         f"{name}/{file.name}": Path(file.locate()).read_bytes()
         for file in sorted(metadata.files(name) or ())
@@ -94,22 +113,23 @@ def _library(name: str) -> dict[str, bytes]:
 
 
 def refuse_existing(file: Path, advice: str) -> None:
-    """Raise ``InvalidRequest`` if there is such a file."""
+    """Raise ``InvalidRequest`` if the file already exists."""
     if os.path.lexists(file):
         raise InvalidRequest(f"{file} already exists and was not overwritten; {advice}")
 
 
 def create(contents: Mapping[Path, bytes]) -> None:
-    """Write all files, or none. Raises ``InvalidRequest``."""
+    """Create all the files, or none if one already exists or can't be written. Raises
+    ``InvalidRequest``."""
     for file in contents:
         refuse_existing(file, "move the file, or use an empty directory")
     written: list[Path] = []
     for file, content in contents.items():
         try:
-            with file.open("xb") as opened:
+            with file.open("xb") as stream:
                 written.append(file)
-                opened.write(content)
+                stream.write(content)
         except OSError as error:
-            for each in written:
-                each.unlink()
+            for written_file in written:
+                written_file.unlink()
             raise InvalidRequest(f"cannot write {file}: {error.strerror}") from None

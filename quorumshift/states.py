@@ -1,8 +1,8 @@
-"""Every state of the state machines, written down once.
+"""Lists every state of the Step Functions state machines.
 
-Names, chapters, reports, the console's texts and the tests are derived from this table. A state is
-written in three more places: in its workflow (``workflows/``), in its handler (``tasks/``), and
-with what it is allowed to do in ``quorumshift/function_specs.py``.
+Names, reports, the descriptions in the AWS console and the tests are derived from this table. A
+state also appears in three other places: its workflow (``workflows/``), its handler (``tasks/``),
+and its permissions (``quorumshift/function_specs.py``).
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from enum import StrEnum
 
 
 class StateType(StrEnum):
-    """The states' types, as Amazon States Language calls them.
+    """The state types of the Amazon States Language.
 
-    A ``TASK`` is run by the function of the same name. A ``WAIT`` that an event can end is a Task
-    to Step Functions, which waits for a task token.
+    A ``TASK`` runs the Lambda function of the same name. A ``WAIT`` that an event can end early is
+    implemented as a Task that waits for a task token.
     """
 
     TASK = "Task"
@@ -29,15 +29,15 @@ class StateType(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """One state.
+    """One state of a state machine.
 
-    ``name``: the same in the workflow, in the execution's history and in everything derived.
-    ``type``: see :class:`StateType`.
-    ``comment``: what it does, for the AWS console: there it describes the state, and the function
-    of a task. Lambda takes 256 characters.
-    ``chapter``: the part of a deployment that reports show it in; ``handover`` has no chapters.
-    ``repeats``: a loop enters it again and again.
-    ``function``: the one that runs it, if that has another name.
+    ``name``: used in the workflow, in the execution's history and in everything derived from them.
+    ``comment``: describes the state, and a task's Lambda function, in the AWS console. Lambda
+    allows at most 256 characters.
+    ``chapter``: the section of a deployment report that shows the state. The ``handover`` state
+    machine has no chapters.
+    ``repeats``: a loop enters the state repeatedly.
+    ``function``: the Lambda function that the state runs, if its name differs from the state's.
     """
 
     name: str
@@ -49,7 +49,8 @@ class State:
 
     @property
     def quiet(self) -> bool:
-        """Whether reports leave it out: a pause, a branch, and what a loop repeats."""
+        """Whether reports omit this state, because it repeats or only waits, branches or passes
+        data."""
         return self.repeats or self.type in (StateType.PASS, StateType.CHOICE, StateType.WAIT)
 
 
@@ -57,11 +58,11 @@ class State:
 REGISTER_TASK_DEFINITION = "RegisterTaskDefinition"
 VERIFY_RAFT = "VerifyRaft"
 SAVE_SNAPSHOT = "SaveSnapshot"
-"""Its function alone may write into the bucket for snapshots."""
+"""Only this state's function may write to the snapshot bucket."""
 RUN_PRE_DEPLOY = "RunPreDeploy"
 RUN_COMMAND_STEP = "RunCommandStep"
 CREATE_DEPLOYMENT = "CreateDeployment"
-"""Nobody knows whether a deployment exists while this state is at work."""
+"""While this state runs, the deployment may or may not exist yet."""
 NOTIFY_STARTED = "NotifyStarted"
 """The first state after a deployment was created."""
 WAIT_FOR_DEPLOYMENT = "WaitForDeployment"
@@ -77,7 +78,7 @@ ACT = "Act"
 DEPLOYMENT = "Deployment"
 """The chapter that reports split by the deployment's stages."""
 _REQUEST = "Request"
-_ROOM = "Deployment before"
+_PREEMPTION = "Deployment before"
 _BUILD = "Build"
 _REVISION = "Task definition"
 _BEFORE = "Raft cluster before"
@@ -85,8 +86,8 @@ _STEPS = "Pre-deploy steps"
 _ROLLBACK = "Rollback"
 _AFTER = "Raft cluster after"
 _END = "End"
-_WOKEN = "An event ends the wait early. Otherwise the wait times out, which is normal."
-_PAUSE = "Waits for the full poll interval, because Lambda or SQS is unavailable."
+_WAKE_COMMENT = "An event ends the wait early. Otherwise the wait times out, which is normal."
+_PAUSE_COMMENT = "Waits for the full poll interval, because Lambda or SQS is unavailable."
 
 DEPLOY = (
     State(
@@ -140,20 +141,20 @@ DEPLOY = (
         StateType.TASK,
         "Stops the deployment in progress, and waits for its rollback and handover. A deployment "
         "that can no longer be rolled back is allowed to finish.",
-        _ROOM,
+        _PREEMPTION,
         repeats=True,
     ),
     State(
         "IsThereRoom",
         StateType.CHOICE,
         "Has the other deployment finished, including its rollback and handover?",
-        _ROOM,
+        _PREEMPTION,
     ),
     State(
         "WaitForRoom",
         StateType.WAIT,
         "Waits until the next poll of the other deployment.",
-        _ROOM,
+        _PREEMPTION,
     ),
     State(
         "BuildOrNot",
@@ -257,10 +258,10 @@ DEPLOY = (
         StateType.WAIT,
         "Waits until the next poll. Meanwhile CodeDeploy or ECS starts the green tasks, shifts "
         "traffic and calls the lifecycle hooks. The last hook starts the handover state machine. "
-        f"{_WOKEN}",
+        f"{_WAKE_COMMENT}",
         DEPLOYMENT,
     ),
-    State("PauseForDeployment", StateType.WAIT, _PAUSE, DEPLOYMENT),
+    State("PauseForDeployment", StateType.WAIT, _PAUSE_COMMENT, DEPLOYMENT),
     State(
         POLL_DEPLOYMENT,
         StateType.TASK,
@@ -311,10 +312,10 @@ DEPLOY = (
     State(
         "WaitForRollback",
         StateType.WAIT,
-        f"Waits until the next poll of the rollback. {_WOKEN}",
+        f"Waits until the next poll of the rollback. {_WAKE_COMMENT}",
         _ROLLBACK,
     ),
-    State("PauseForRollback", StateType.WAIT, _PAUSE, _ROLLBACK),
+    State("PauseForRollback", StateType.WAIT, _PAUSE_COMMENT, _ROLLBACK),
     State(
         "PollRollback",
         StateType.TASK,
@@ -487,7 +488,7 @@ ROLLING_COMMENTS = {
         ("PauseForDeployment", "PauseForRollback"), "Waits before retrying a failed poll."
     ),
 }
-"""State of ``deploy`` → what it does instead in a guard."""
+"""The comments of the ``deploy`` states that behave differently in a guard, by state name."""
 
 REPAIRS = (
     State("BeginRepair", StateType.PASS, "Records the execution's name."),
@@ -587,12 +588,16 @@ HANDOVER = (
 )
 """The states of ``handover``."""
 
-STATES: Mapping[str, State] = {one.name: one for one in (*DEPLOY, *HANDOVER, *ROLLING, *REPAIRS)}
-"""By name, which is unique in all machines together."""
+STATES: Mapping[str, State] = {
+    state.name: state for state in (*DEPLOY, *HANDOVER, *ROLLING, *REPAIRS)
+}
+"""Every state by its name, which is unique across the state machines."""
 WAITS = frozenset(state.name for state in DEPLOY if state.type is StateType.WAIT)
 """The states in which ``deploy`` only waits."""
 
 
 def tasks(states: tuple[State, ...]) -> tuple[str, ...]:
     """Return the names of the states that have a Lambda function of their own."""
-    return tuple(one.name for one in states if one.type is StateType.TASK and not one.function)
+    return tuple(
+        state.name for state in states if state.type is StateType.TASK and not state.function
+    )

@@ -20,28 +20,31 @@ _ARN_SUFFIX = "(-[A-Za-z0-9]{6})?"
 
 
 def check_secrets(edit: Edit, service: RunningService) -> Iterator[str]:
-    """Refuse to delete a secret that's in use, or to revoke the permission to read it."""
+    """Yield a refusal for each secret that's in use, and that the update would delete or make
+    unreadable."""
     old, new = edit.old, edit.new
     dropped_entries = {
         old.names.secret(name): f'{variable} = "{name}"'
         for variable, name in old.service.generated_secrets.items()
         if variable not in new.service.generated_secrets
     }
+    # A dropped secret survives in an environment whose stacks are protected from deletion.
     deleted = set() if old.environment.is_kept else set(dropped_entries)
     readable = _list_readable_secrets(new)
     for secret in sorted((_list_readable_secrets(old) - readable) | deleted):
+        # Unless the secret is deleted, another entry may still cover it, by name or by ARN.
         remaining = set() if secret in deleted else readable
-        stranded = [
+        affected_revisions = [
             revision
             for revision in service.list_revisions()
             if _find_references(revision, {secret}) - _find_references(revision, remaining)
         ]
-        if not stranded:
+        if not affected_revisions:
             continue
         fix = f'List "{secret}" in adopt.retired_secrets'
         if secret in dropped_entries:
             fix = f"List {dropped_entries[secret]} under [service.retired_secrets]"
-        yield _explain(stranded, f"the secret {secret}", fix)
+        yield _format_refusal(affected_revisions, f"the secret {secret}", fix)
 
 
 def _list_readable_secrets(configuration: Configuration) -> set[str]:
@@ -58,12 +61,13 @@ def _list_readable_secrets(configuration: Configuration) -> set[str]:
 def _find_references(revision: Revision, secrets: set[str]) -> set[str]:
     """Return the revision's references to any of these secrets, which are names or ARNs."""
     _, partition, _, region, account, *_ = revision.arn.split(":")
-    local = f"arn:{partition}:secretsmanager:{region}:{account}:secret:"
+    arn_prefix = f"arn:{partition}:secretsmanager:{region}:{account}:secret:"
 
     def refers_to(arn: str, secret: str) -> bool:
+        """Return whether a full or partial ``arn`` identifies ``secret``, a name or an ARN."""
         if secret.startswith("arn:"):
             return bool(re.fullmatch(re.escape(arn) + _ARN_SUFFIX, secret))
-        return bool(re.fullmatch(re.escape(local + secret) + _ARN_SUFFIX, arn))
+        return bool(re.fullmatch(re.escape(arn_prefix + secret) + _ARN_SUFFIX, arn))
 
     # A JSON key and a version may follow the seven parts of the ARN.
     arns = {":".join(reference.split(":")[:7]) for reference in revision.secrets}
@@ -71,27 +75,34 @@ def _find_references(revision: Revision, secrets: set[str]) -> set[str]:
 
 
 def check_images(edit: Edit, service: RunningService) -> Iterator[str]:
-    """Refuse to disallow a repository whose images are in use."""
+    """Yield a refusal for each image repository that's in use, and that the edit would disallow."""
     old, new = edit.old, edit.new
     if old.names.repository == new.names.repository and {*old.images.allow} <= {*new.images.allow}:
         return
-    stranded: dict[str, list[Revision]] = {}
+    affected_revisions: dict[str, list[Revision]] = {}
     for revision in service.list_revisions():
-        for repository in _list_allowed(revision, old) - _list_allowed(revision, new):
-            stranded.setdefault(repository, []).append(revision)
-    for repository, revisions in sorted(stranded.items()):
-        yield _explain(revisions, "access to its image", f'List "{repository}" in images.allow')
+        for repository in _list_allowed_repositories(revision, old) - _list_allowed_repositories(
+            revision, new
+        ):
+            affected_revisions.setdefault(repository, []).append(revision)
+    for repository, revisions in sorted(affected_revisions.items()):
+        yield _format_refusal(
+            revisions, "access to its image", f'List "{repository}" in images.allow'
+        )
 
 
-def _list_allowed(revision: Revision, configuration: Configuration) -> set[str]:
-    """Return those of the revision's repositories that the configuration allows."""
+def _list_allowed_repositories(revision: Revision, configuration: Configuration) -> set[str]:
+    """Return the revision's image repositories that are the service's own or match
+    ``images.allow``. The check takes a full image reference, so each gets a placeholder tag."""
     region, account = revision.arn.split(":")[3:5]
-    own = f"{EcrRegistry(account, region).host}/{configuration.names.repository}"
+    service_repository = f"{EcrRegistry(account, region).host}/{configuration.names.repository}"
     return {
         repository
         for repository in map(repository_of, revision.images)
         if repository
-        and is_allowed(as_pulled(f"{repository}:any"), own, configuration.images.allow)
+        and is_allowed(
+            as_pulled(f"{repository}:any"), service_repository, configuration.images.allow
+        )
     }
 
 
@@ -109,7 +120,7 @@ def check_kms_key(edit: Edit, service: RunningService) -> Iterator[str]:
         )
 
 
-def _explain(revisions: Sequence[Revision], requirement: str, fix: str) -> str:
+def _format_refusal(revisions: Sequence[Revision], requirement: str, fix: str) -> str:
     names = " or ".join(revision.name for revision in revisions)
     return (
         f"ECS could not start {names} without {requirement}. {fix} until neither the serving "

@@ -22,8 +22,8 @@ from quorumshift.states import OBSERVE
 from quorumshift.updates.model import HealthCheck, Revision
 
 Json = dict[str, Any]
-_OBSERVE_SECONDS = 70
-"""Longer than ``Observe`` may run."""
+_OBSERVE_TIMEOUT_SECONDS = 70
+"""How long to wait for a response from ``Observe``. This exceeds the function's own timeout."""
 _KMS_KEY = re.compile(r"arn:aws[a-z-]*:kms:")
 _UPDATE_FIRST = "Update the stacks without this edit first"
 
@@ -49,8 +49,9 @@ class AwsRunningService:
         return self._revisions
 
     def list_health_checks(self) -> list[HealthCheck]:
+        """Return the current health checks of the blue and green target groups."""
         checks = []
-        for group in (self._blue, self._green):
+        for group in (self._blue_group, self._green_group):
             port = group["HealthCheckPort"]
             if port == "traffic-port":
                 port = self._configuration.service.port
@@ -59,19 +60,27 @@ class AwsRunningService:
         return checks
 
     def read_target_states(self) -> dict[str, str]:
+        """Return the state of every target in both target groups, such as ``healthy``, by
+        address."""
         describe = self._client("elbv2").describe_target_health
         states = {}
-        for group in (self._blue, self._green):
+        for group in (self._blue_group, self._green_group):
             health = describe(TargetGroupArn=group["TargetGroupArn"])
             for target in health["TargetHealthDescriptions"]:
                 states[target["Target"]["Id"]] = target["TargetHealth"]["State"]
         return states
 
     def try_health_check(self, check: HealthCheck) -> dict[str, int]:
-        return dict(self._ask_observe(TRY_HEALTH_CHECK, to_json(check)))
+        """Have ``Observe`` send the check to every task, and return the status codes by address."""
+        return dict(self._query_observe(TRY_HEALTH_CHECK, to_json(check)))
 
     def find_listener_refusal(self) -> str:
-        properties = {"Green": self._green["TargetGroupArn"]}
+        """Return why the listeners can't be updated now, or an empty string if they can.
+
+        An update resets their weights to blue, so it's refused while green serves traffic.
+        ``first`` would relax the check for a stack that has never had it.
+        """
+        properties = {"Green": self._green_group["TargetGroupArn"]}
         return listener_guard.find_refusal(self._client("elbv2"), properties, first=False)
 
     def count_responding_nodes(self) -> int:
@@ -93,7 +102,8 @@ class AwsRunningService:
 
     @cached_property
     def _revisions(self) -> list[Revision]:
-        arns = set(self._ask_observe(REVISIONS_IN_USE, {}))
+        """The revisions that are serving or being deployed, and the rollback target."""
+        arns = set(self._query_observe(REVISIONS_IN_USE, {}))
         # A deployment that has just started has no tasks yet.
         for kind in ("deployments", "taskSets"):
             arns.update(deployment["taskDefinition"] for deployment in self._service.get(kind, ()))
@@ -103,32 +113,45 @@ class AwsRunningService:
         ]
 
     @cached_property
-    def _blue(self) -> Json:
-        return self._describe_group(self._names.blue, self._configuration.adopt.blue_target_group)
+    def _blue_group(self) -> Json:
+        return self._describe_target_group(
+            self._names.blue, self._configuration.adopt.blue_target_group
+        )
 
     @cached_property
-    def _green(self) -> Json:
-        return self._describe_group(self._names.green, self._configuration.adopt.green_target_group)
+    def _green_group(self) -> Json:
+        return self._describe_target_group(
+            self._names.green, self._configuration.adopt.green_target_group
+        )
 
-    def _describe_group(self, name: str, adopted_arn: str) -> Json:
+    def _describe_target_group(self, name: str, adopted_arn: str) -> Json:
+        """Describe the user's existing target group if one was adopted, or else ours by
+        ``name``."""
         selector = {"TargetGroupArns": [adopted_arn]} if adopted_arn else {"Names": [name]}
         (group,) = self._client("elbv2").describe_target_groups(**selector)["TargetGroups"]
         return dict(group)
 
-    def _ask_observe(self, question: str, arguments: Json) -> Any:
-        response = self._invoke_observe({question: arguments})
-        if question not in response:
+    def _query_observe(self, query: str, arguments: Json) -> Any:
+        """Run a named query in the deployed ``Observe`` function, and return its result. Raises
+        ``ObservationFailed`` if the function is too old to know the query."""
+        response = self._invoke_observe({query: arguments})
+        if query not in response:
             raise ObservationFailed(
                 f"the stack {self._names.stack} is from an older version of quorumshift. "
                 f"{_UPDATE_FIRST}"
             )
-        return response[question]
+        return response[query]
 
     def _invoke_observe(self, event: Json) -> Json:
+        """Invoke the ``Observe`` function. Raises ``ObservationFailed`` if it's missing or fails.
+
+        The function expects a handover's input, so ``event`` is added to one that has no
+        deployment.
+        """
         function = self._names.function(OBSERVE)
         payload = json.dumps(json.loads(HandoverInput("").text()) | event).encode()
         try:
-            result = self._client("lambda", _OBSERVE_SECONDS).invoke(
+            result = self._client("lambda", _OBSERVE_TIMEOUT_SECONDS).invoke(
                 FunctionName=function, Payload=payload
             )
         except ClientError as error:

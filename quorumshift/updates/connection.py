@@ -31,7 +31,11 @@ _PAUSE_SECONDS = 5
 
 
 def list_connection_changes(edit: Edit) -> list[str]:
-    """Return the edited keys that determine how the functions connect to the nodes."""
+    """Return the edited keys that determine how the Lambda functions connect to the nodes.
+
+    These include the keys in the server's own table, such as ``[raft.etcd]``, that are marked as
+    ``CHECKED`` during a stack update.
+    """
     server_table = f"raft.{edit.new.raft.dialect}."
     keys = [
         key
@@ -49,7 +53,7 @@ def check_connection(keys: Sequence[str], service: RunningService, clock: Clock)
     if not keys or not service.read_desired_count():
         return []
     deadline = clock.now() + _IAM_DELAY_SECONDS
-    while problem := _find_problem(service):
+    while problem := _find_connection_problem(service):
         if clock.now() >= deadline:
             return [
                 f"After changing {and_list(keys)}, the Lambda functions cannot read the cluster: "
@@ -59,7 +63,8 @@ def check_connection(keys: Sequence[str], service: RunningService, clock: Clock)
     return []
 
 
-def _find_problem(service: RunningService) -> str:
+def _find_connection_problem(service: RunningService) -> str:
+    """Return why no node can be read, or an empty string if a node responds."""
     try:
         return "" if service.count_responding_nodes() else "no node responded"
     except (ObservationFailed, Transient) as error:

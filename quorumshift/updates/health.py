@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from quorumshift.domain.text import and_list
 from quorumshift.updates.model import Edit, HealthCheck, RunningService
 
-_KEYS = (
+_HEALTH_CHECK_KEYS = (
     "load_balancer.health_interval_seconds",
     "load_balancer.health_timeout_seconds",
     "load_balancer.healthy_threshold",
@@ -25,15 +25,18 @@ _NOT_SERVING = ("draining", "initial", "unhealthy", "unhealthy.draining")
 
 
 def check_health_check(edit: Edit, service: RunningService) -> Iterator[str]:
-    """Refuse to close the port of the current health check, or to set a check that tasks fail."""
+    """Yield a refusal if the edit closes the current health check's port, or sets a check that the
+    tasks fail or that can't be tested yet."""
     old, new = edit.old, edit.new
-    if not new.layout.has_load_balancer or not edit.list_changed(_KEYS):
+    if not new.layout.has_load_balancer or not edit.list_changed(_HEALTH_CHECK_KEYS):
         return
     current = service.list_health_checks()
     wanted = HealthCheck(*new.service.health, new.load_balancer.health_timeout_seconds)
     # We don't change an adopted group's check, and a gRPC check accepts any status.
-    is_ours = not (new.adopt.blue_target_group or new.load_balancer.grpc)
-    is_stricter = is_ours and not all(_implies(check, wanted) for check in current)
+    affects_tasks = not (new.adopt.blue_target_group or new.load_balancer.grpc)
+    is_stricter = affects_tasks and not all(
+        _is_at_least_as_strict(check, wanted) for check in current
+    )
     closed_ports = old.service.open_ports - new.service.open_ports
     if is_stricter and wanted.port not in old.service.open_ports:
         yield (
@@ -57,25 +60,25 @@ def check_health_check(edit: Edit, service: RunningService) -> Iterator[str]:
             )
 
 
-def _implies(current: HealthCheck, wanted: HealthCheck) -> bool:
+def _is_at_least_as_strict(current: HealthCheck, wanted: HealthCheck) -> bool:
     """Return whether a task that passes the current check also passes the wanted one."""
     is_same_request = (current.port, current.path) == (wanted.port, wanted.path)
     return is_same_request and current.timeout_seconds <= wanted.timeout_seconds
 
 
-def _list_failures(states: Mapping[str, str], statuses: Mapping[str, int]) -> list[str]:
+def _list_failures(target_states: Mapping[str, str], status_codes: Mapping[str, int]) -> list[str]:
     """Describe the failures that rule out a new health check.
 
     Every serving task must pass. If none is serving, the edit is a repair, and it's enough that one
     task passes, because ECS is constantly replacing the tasks.
     """
-    passing = {address for address, status in statuses.items() if 200 <= status < 300}
-    required = {address for address, state in states.items() if state not in _NOT_SERVING}
+    passing = {address for address, status in status_codes.items() if 200 <= status < 300}
+    required = {address for address, state in target_states.items() if state not in _NOT_SERVING}
     if not required and not passing:
-        required = set(statuses)
+        required = set(status_codes)
     return [
-        f"{address} returned {statuses[address]}"
-        if statuses.get(address)
+        f"{address} returned {status_codes[address]}"
+        if status_codes.get(address)
         else f"{address} did not respond"
         for address in sorted(required - passing)
     ]

@@ -14,7 +14,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """The configuration before and after a stack update. Only checked and fixed keys are set."""
+    """The configuration before and after a stack update.
+
+    The only keys that are set are those that an update must check or may not change.
+    """
 
     old: Configuration
     new: Configuration
@@ -25,13 +28,19 @@ class Edit:
 
     @property
     def forced(self) -> set[str]:
-        """The keys that this edit adds to ``force_changes`` or removes from it. A forgotten entry
-        therefore allows nothing, and reverting a forced edit always works."""
+        """The keys that the user has exempted from the checks, by adding them to ``force_changes``
+        or removing them from it in this edit.
+
+        A forgotten entry therefore allows nothing, and reverting a forced edit always works.
+        """
         return {*self.old.environment.force_changes} ^ {*self.new.environment.force_changes}
 
 
 def get_value(configuration: Configuration, key: str) -> Any:
-    """Return the value of ``table.key`` or ``table.server.key``. Names include their defaults."""
+    """Return the value of a dotted key: ``table.key`` or ``table.server.key``.
+
+    A server's keys are in the table's ``options``. An unset key in ``[names]`` returns its default.
+    """
     table, *server, name = key.split(".")
     values = getattr(configuration, table)
     return getattr(values.options, name, None) if server else getattr(values, name)

@@ -19,8 +19,13 @@ from quorumshift.updates.rules import list_refusals
 
 
 def check_request(event: Mapping[str, Any], client: Callable[..., Any], clock: Clock) -> list[str]:
-    """Return the reasons to fail a request. Creating, deleting and rolling back a stack always
-    pass."""
+    """Return the reasons to fail a CloudFormation request. Creating, deleting and rolling back a
+    stack always pass.
+
+    The ``edit`` check runs before anything is updated, and the ``connection`` check after the
+    ``Observe`` function is. A ``Create`` request in an existing stack means that an upgrade is
+    adding the check.
+    """
     if event["RequestType"] == "Delete":
         return []
     cloudformation = client("cloudformation")

@@ -55,6 +55,8 @@ def list_refusals(edit: Edit, service: RunningService) -> list[str]:
 
 
 def _check_fixed_keys(edit: Edit, service: RunningService) -> Iterator[str]:
+    """Yield a refusal for each edited key that must stay fixed while the service runs, unless the
+    change is supported or the user forces it."""
     fixed = (key for key, effect in list_effects().items() if effect is FIXED)
     for key in edit.list_changed(fixed):
         if key not in edit.forced and not _is_supported_change(key, edit, service):
@@ -63,7 +65,8 @@ def _check_fixed_keys(edit: Edit, service: RunningService) -> Iterator[str]:
 
 
 def _is_supported_change(key: str, edit: Edit, service: RunningService) -> bool:
-    """Return whether this is one of the documented ways to change a fixed key."""
+    """Return whether this is a documented way to change a fixed key: migrating from CodeDeploy to
+    ECS, or setting certain keys for the first time."""
     if key in _ENGINE_KEYS:
         return _is_engine_migration(edit, service)
     if get_value(edit.old, key):
@@ -74,7 +77,8 @@ def _is_supported_change(key: str, edit: Edit, service: RunningService) -> bool:
 
 
 def _is_engine_migration(edit: Edit, service: RunningService) -> bool:
-    """Return whether the edit starts the move from CodeDeploy to ECS, or cancels it in time."""
+    """Return whether the edit starts the move from CodeDeploy to ECS, or cancels the move while
+    CodeDeploy still controls the service. Both engine keys must change together."""
     both_blue_green = edit.old.layout.has_load_balancer and edit.new.layout.has_load_balancer
     if not both_blue_green or len(edit.list_changed(_ENGINE_KEYS)) < len(_ENGINE_KEYS):
         return False
@@ -82,15 +86,24 @@ def _is_engine_migration(edit: Edit, service: RunningService) -> bool:
 
 
 def _check_listeners(edit: Edit, service: RunningService) -> Iterator[str]:
-    """Run the listener guard's check early. By the time that guard runs, the network stack has
-    already closed the old listener port."""
+    """Yield a refusal if the edit would update a listener while green serves traffic, because
+    CloudFormation would reset the weights to blue.
+
+    ``adapters/aws/listener_guard.py`` checks this too, but only after the network stack has closed
+    the old listener port.
+    """
     changes_routes = _list_route_settings(edit.old) != _list_route_settings(edit.new)
     if changes_routes and (refusal := service.find_listener_refusal()):
         yield refusal
 
 
 def _list_route_settings(configuration: Configuration) -> list[object]:
-    """Return the settings of the stack's listeners or rules whose weights deployments change."""
+    """Return the settings that, if edited, make CloudFormation update a listener or rule whose
+    weights deployments change.
+
+    These belong to listener rules if the stack creates the service for ECS blue/green. Otherwise,
+    they belong to the listeners that weren't adopted.
+    """
     balancer, adopt = configuration.load_balancer, configuration.adopt
     tags = stack_tags(configuration)
     if configuration.created_for_ecs:
@@ -103,8 +116,11 @@ def _list_route_settings(configuration: Configuration) -> list[object]:
 
 
 def _list_ecs_service_keys(configuration: Configuration) -> tuple[str, ...]:
-    """Return the keys that make CloudFormation update the ECS service. As in ``KeepRevision``, the
-    stack's tags count unless the service was created for CodeDeploy."""
+    """Return the keys that, if edited, make CloudFormation update the ECS service.
+
+    As in the ``KeepRevision`` custom resource, the stack's tags count unless the service was
+    created for CodeDeploy, which is the last case.
+    """
     if configuration.created_for_ecs:
         return (*_ECS_SERVICE_KEYS, *_HOOK_KEYS, *_TAG_KEYS)
     if not configuration.layout.has_load_balancer:
@@ -113,7 +129,8 @@ def _list_ecs_service_keys(configuration: Configuration) -> tuple[str, ...]:
 
 
 def _check_ecs_service(edit: Edit, service: RunningService) -> Iterator[str]:
-    """Check an update of the ECS service, for which CloudFormation resends every property."""
+    """Yield a refusal if updating the ECS service would send an outdated deployment controller, or
+    scale in by accident or unsafely. CloudFormation resends every property, even unchanged ones."""
     changed = edit.list_changed(_list_ecs_service_keys(edit.new))
     if not changed:
         return

@@ -29,10 +29,10 @@ _PAUSE_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class ApprovalGate:
-    """Holds a hook until the operator has decided. ``test_url``: green's address. ``dashboard``: a
-    link to the service's dashboard.
+    """Keeps a hook waiting until the operator has approved or rejected the deployment.
 
-    The notification is sent before the request is recorded, so a retry in between sends it again.
+    ``test_url`` is green's address, and ``dashboard`` is a link to the service's dashboard. The
+    notification is sent before the request is recorded, so a retry in between sends it again.
     """
 
     service: str
@@ -50,7 +50,7 @@ class ApprovalGate:
 
         Returns the hook's result, or ``None`` while the approval is pending.
 
-        ``approval.question`` is ``None`` until the approval has been requested.
+        ``approval.invocation_id`` is ``None`` until the approval has been requested.
         """
         if TRAFFIC.name not in deployment.approve:
             return check(deployment.id)
@@ -92,6 +92,7 @@ class Approver:
     handovers: Handovers
     clock: Clock
     after_approval: Callable[[ApprovalPoint], str]
+    """Describes what happens once an approval is granted, as a clause for messages."""
 
     def find_pending_pause(self, deployment: str) -> str:
         """Return the name of the pause at which a deployment awaits approval, or an empty
@@ -114,7 +115,7 @@ class Approver:
         Raises ``InvalidRequest`` if the deployment is not waiting, has the opposite decision, or
         the approval is too late. Raises ``Transient`` if it is unknown whether the decision counts.
 
-        ``approval.question`` is the ID of the waiting hook invocation, which is empty with ECS.
+        ``approval.invocation_id`` identifies the waiting hook invocation, and is empty with ECS.
         """
         approval = approval_of(self.evidence.read(deployment), pause)
         if approval.question is None:
@@ -139,7 +140,7 @@ class Approver:
             _require_same_decision(deployment, decision, approved=approved)
         if not (approved and approval.pause is HANDOVER):
             self.answers.answer(deployment, approval.question, approved)
-        elif approval.question:  # a pass stops blue, so only the handover sends it
+        elif approval.question:  # passing the hook stops blue, so the handover does that
             self.handovers.start(deployment, approval.question, Colour.GREEN)
         return approval.pause, decision
 

@@ -1,4 +1,7 @@
-"""Bootstraps a service's Raft cluster once (``domain/recovery/bootstrap.py`` has the rules)."""
+"""Bootstraps a service's Raft cluster once (``domain/recovery/bootstrap.py`` has the rules).
+
+The *record* is a stored, versioned item that lists the tasks chosen to start the cluster.
+"""
 
 from __future__ import annotations
 
@@ -27,16 +30,16 @@ from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.usecases.observer import PAUSE, Observer
 
 _TIME_LIMIT_SECONDS = 60.0
-"""How long one run waits for tasks to answer. Not the policy's deadline, which may be longer than
-``Keep`` may run."""
+"""How long one run waits for tasks to respond. The policy's deadline isn't used, because it may
+exceed the periodic reconciler's Lambda timeout."""
 _MAX_PAUSE_SECONDS = 5.0
 _SEND_WINDOW_SECONDS = 300
-"""Of the functions that find the same problem within this time, one tries to send the message."""
+"""If several invocations find the same problem in this window, only one tries to send the alert."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bootstrapper:
-    """Names the bootstrap nodes, and sends them the record. All methods raise ``Transient``."""
+    """Chooses the first members, and sends them the record. All methods raise ``Transient``."""
 
     service: Sender
     observer: Observer
@@ -46,7 +49,7 @@ class Bootstrapper:
     sent: SentMessages
     clock: Clock
     on_change: Callable[[BootstrapRecord], None] | None = None
-    """Gets each record that this call has stored."""
+    """Called with each record that this bootstrapper stores."""
 
     def ensure(self) -> str:
         """Bootstrap the cluster unless that was already done, which takes only one read to check.
@@ -83,9 +86,9 @@ class Bootstrapper:
         self, recovery_plan: RecoveryPlan, cluster: ClusterObservation, *, has_snapshot: bool
     ) -> RecoveryPlan:
         """Return the plan that ``quorumshift recover`` offers when no voter responds."""
-        tasks = self._read_statuses(cluster)
+        statuses = self._read_statuses(cluster)
         return plan_bootstrap(
-            recovery_plan, self.store.read(), cluster, tasks, has_snapshot=has_snapshot
+            recovery_plan, self.store.read(), cluster, statuses, has_snapshot=has_snapshot
         )
 
     def start_over(self, agreed_plan: RecoveryPlan) -> None:
@@ -97,13 +100,13 @@ class Bootstrapper:
         record = self.store.read()
         if record is None or record.version < agreed_plan.record_version:
             cluster = self.observer.observe(deployment=None)
-            tasks = self._read_statuses(cluster)
+            statuses = self._read_statuses(cluster)
             current_plan = plan_bootstrap(
-                plan_recovery(cluster, None), record, cluster, tasks, has_snapshot=False
+                plan_recovery(cluster, None), record, cluster, statuses, has_snapshot=False
             )
             if current_plan.way != agreed_plan.way:
                 raise ChangeRefused(f"No new cluster was bootstrapped. {current_plan.reason}")
-            record = self._store_record(name_nodes(agreed_plan.record_version, cluster, tasks))
+            record = self._store_record(name_nodes(agreed_plan.record_version, cluster, statuses))
         step, _ = self._perform_steps(record)
         if step.reason or not self.observer.observe(deployment=None).voters:
             raise Transient(step.reason or "the new cluster did not respond; check the task logs")

@@ -44,11 +44,11 @@ class CommandSteps:
 
     def _start_task(self, step: OwnCheck, state: DeployState) -> CommandStep:
         """Start the step's ECS task on the new revision, and return the step as running."""
-        # Other executions find the task in ECS, so this only has to last until ECS lists it.
+        # Make other executions wait until ECS lists the task. After that, they find it there.
         self.ownership.begin_steps(state, until=self.clock.now() + ECS_DELAY_SECONDS)
-        key = f"{state.execution.id}/{step.name}"
+        idempotency_key = f"{state.execution.id}/{step.name}"
         try:
-            arn = self.tasks.start(state.revision.new, step.command, key)
+            arn = self.tasks.start(state.revision.new, step.command, idempotency_key)
         except PreDeployFailed as error:
             self.ownership.end_steps(state)
             raise _build_step_error(step.name, f"could not start: {error}") from error
@@ -60,7 +60,7 @@ class CommandSteps:
         Raises ``PreDeployFailed`` if the task has failed, has disappeared or doesn't stop.
         """
         elapsed = self.clock.now() - step.started
-        timeout = f"timed out after {step.seconds} s"
+        timeout_text = f"timed out after {step.seconds} s"
         try:
             task = self.tasks.describe(step.task)
             if task is None and elapsed >= ECS_DELAY_SECONDS:
@@ -70,13 +70,13 @@ class CommandSteps:
             if task and task.has_stopped:
                 return self._finish_step(step, task, state)
             if task and not task.is_stopping and elapsed >= step.seconds:
-                self.tasks.stop(task.arn, f"it {timeout}")
+                self.tasks.stop(task.arn, f"it {timeout_text}")
         except Transient as error:  # the task keeps running during an outage of the ECS API
             logger.warning("Could not poll task %s: %s", step.task, error)
         if elapsed >= step.seconds + ECS_DELAY_SECONDS:
             advice = f"To stop it, run `{format_stop_command(step.task)}`"
             raise _build_step_error(
-                step.name, f"{timeout}, and its task may still be running. {advice}"
+                step.name, f"{timeout_text}, and its task may still be running. {advice}"
             )
         return step
 

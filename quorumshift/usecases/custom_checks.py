@@ -50,8 +50,10 @@ _PAUSE_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class OwnChecks:
-    """Runs the team's path and function checks, in the order of ``checks``. ``family``: of the
-    service's task definitions. ``test_url``: the test listener."""
+    """Runs the user's HTTP and Lambda checks in order.
+
+    ``family`` is the service's task definition family, and ``test_url`` is the test listener's URL.
+    """
 
     checks: tuple[OwnCheck, ...]
     service: str
@@ -109,8 +111,11 @@ def votes_may_move(deployment: Deployment, evidence: Evidence) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class MetricAnalyzer:
-    """Reads the metrics that the team's checks compare. ``balancer``, ``groups``: the load balancer
-    and both target groups, as CloudWatch's dimensions name them."""
+    """Evaluates the user's metric checks, which compare green with blue.
+
+    ``balancer`` and ``groups`` are the CloudWatch dimension values of the load balancer and both
+    target groups. A group's value is ``targetgroup/NAME/ID``.
+    """
 
     checks: tuple[OwnCheck, ...]
     balancer: str
@@ -124,10 +129,7 @@ class MetricAnalyzer:
         """Evaluate the metric checks, and return the observation with the updated analysis.
 
         A new result is also written to the evidence log. If AWS doesn't respond, that counts as
-        missing data.
-
-        ``analysis.shares`` are the traffic steps so far, and ``analysis.found`` is the latest
-        result.
+        missing data. ``analysis.shares`` are the traffic steps so far.
         """
         if observation.deployment.progress is not DeploymentStatus.RUNNING or not is_analysed(
             observation.deployment

@@ -32,13 +32,12 @@ from quorumshift.usecases.retries import why_superseded
 from quorumshift.usecases.vote_locks import VoteLocks
 
 RETRY_SECONDS = 10.0
-"""How long a step is retried while Raft refuses it as too early: its connections are too young, or
-a learner is about to catch up. Real seconds, as the cluster counts them."""
+"""How long to retry a step that Raft rejects as too early, because its connections are too new or a
+learner is still catching up. These are real seconds, as the cluster counts them."""
 TRY_EVERY_SECONDS = 0.1
-"""The pause between two tries."""
 LEARNER_START_SECONDS = 2.0
-"""How long an admission waits for the learner's first answer. Later iterations wait for a slower
-one."""
+"""How long to wait for a new learner's first response. Later iterations wait for a slower
+learner."""
 _RETRIED_STEPS = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
 """The steps that Raft may refuse only because they come too early."""
 _GIVES_UP_VOTE_OR_LOCK = (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
@@ -50,10 +49,10 @@ MAX_CHECK_AGE_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class FinalCheck:
-    """Whether blue may stop.
+    """The result of checking whether the blue tasks may stop.
 
-    ``result``: the hook's result, with its evidence. ``cluster``: the observation. ``at``: when
-    that was complete, in epoch seconds.
+    ``result``: the hook's result, with its evidence.
+    ``at``: when the observation of ``cluster`` was complete, in epoch seconds.
     """
 
     result: HookResult
@@ -77,8 +76,10 @@ def inherit_override(state: ClusterState, deployment: str, evidence: Evidence) -
 
 
 class Handover:
-    """Observes and changes one service's Raft membership. For ``stop_task``, see
-    ``ports.ServiceSize.stop``."""
+    """Observes and changes one service's Raft membership.
+
+    ``stop_task`` stops an ECS task, given its ID and a reason.
+    """
 
     def __init__(
         self,
@@ -193,12 +194,12 @@ class Handover:
             return None
         if alarm := kept_by_alarm(cluster, node):
             return StepResult(alarm)
-        copies = self._observer.compare(cluster)
-        if copies is None or copies.spares(node.address):
+        comparison = self._observer.compare(cluster)
+        if comparison is None or comparison.spares(node.address):
             return None
         green = [other.address for other in cluster.nodes if other.colour is Colour.GREEN]
-        reason = copies.against_version(green) or copies.sentence
-        return StepResult(reason, copies_differ=copies.agreement is Agreement.DIFFER)
+        reason = comparison.against_version(green) or comparison.sentence
+        return StepResult(reason, copies_differ=comparison.agreement is Agreement.DIFFER)
 
     def _replace_diverged_leader(self, cluster: ClusterObservation) -> str:
         """Transfer leadership if the leader's data differs from the majority's, because a new node
@@ -207,17 +208,17 @@ class Handover:
         Returns the reason if the transfer fails, and an empty string otherwise.
         """
         health = health_of(cluster, self._policy)
-        copies = self._observer.compare(cluster)
-        if not (copies and health.leader and copies.outvotes(health.leader.address)):
+        comparison = self._observer.compare(cluster)
+        if not (comparison and health.leader and comparison.outvotes(health.leader.address)):
             return ""
-        intact = [node for node in health.healthy if node.address not in copies.odd]
+        intact = [node for node in health.healthy if node.address not in comparison.odd]
         try:
             if not intact:
                 raise ChangeRefused("No voter has an intact copy of the data")
             self._raft.transfer(str(intact[0].raft_id), _list_members_to_contact(cluster))
         except (ChangeRefused, Transient) as error:
             return (
-                f"{copies.sentence} The affected node is the leader, so a new node would copy its "
+                f"{comparison.sentence} The affected node is the leader, so a new node would copy its "
                 f"data. {error}"
             )
         return ""

@@ -29,31 +29,35 @@ from quorumshift.usecases.vote_locks import VoteLocks
 _REQUESTS_PER_TASK = 3
 """How many requests go through the test listener for each green task."""
 _MAX_REQUESTS = 30
-"""The most requests for all tasks together."""
+"""The limit on test requests for all tasks together."""
 
 
 @dataclass(frozen=True, slots=True)
 class Addresses:
-    """Where a service answers."""
+    """Where the hooks send their health checks and test requests."""
 
     health_url: str
     """The port and path of a task's health check, like ``:8080/health``."""
     test_url: str
     """The test listener."""
     trial_path: str
-    """A path that answers HTTP there; empty: none does."""
+    """The path for HTTP test requests, or empty if there is none."""
     websocket_path: str
-    """A path that answers WebSockets there; empty: none does."""
+    """The path for WebSocket test connections, or empty if there is none."""
     port: int
-    """Where a task answers these paths without the load balancer; 0: it cannot be asked."""
+    """The port on which a task serves these paths directly, or 0 if tasks can't be tested
+    directly."""
     listener_seconds: int
     """How long the test listener may lead to blue after the API shows green."""
 
 
 @dataclass(frozen=True, slots=True)
 class TrialLoad:
-    """The load test that green must pass before it gets users. ``requests``: how many; 0 disables
-    it. ``seconds``: its duration. ``p99_ms``: the limit for the 99th percentile of the latency."""
+    """The load test that green must pass before it gets production traffic.
+
+    It sends ``requests`` requests over ``seconds``, and 0 requests disables it. ``p99_ms`` limits
+    the 99th percentile of the latency.
+    """
 
     requests: int = 0
     seconds: int = 0
@@ -156,7 +160,7 @@ class HookChecks:
         return self._send_test_requests(name, len(green), evidence)
 
     def _send_test_requests(
-        self, name: str, green_count: int, evidence: dict[str, Any]
+        self, hook_name: str, green_count: int, evidence: dict[str, Any]
     ) -> HookResult:
         """Send HTTP and WebSocket requests through the test listener, and fail the hook if any
         fails. Otherwise, run the load test, if one is configured."""
@@ -171,7 +175,7 @@ class HookChecks:
         failures = [reply.text for reply in replies if not reply.ok]
         if failures:
             return HookResult(
-                name,
+                hook_name,
                 passed=False,
                 reason=f"{len(failures)} of {len(replies)} test requests failed: {failures[0]}",
                 evidence=evidence,
@@ -180,9 +184,10 @@ class HookChecks:
         suffix = " and a WebSocket connection" if path and websocket_path else ""
         success_message = f"{green_count} green tasks responded to {summary}{suffix}."
         if not self.trial.requests:
-            return HookResult(name, passed=True, reason=success_message, evidence=evidence)
+            return HookResult(hook_name, passed=True, reason=success_message, evidence=evidence)
         return self._run_load_test(
-            HookResult(name, passed=True, reason=success_message, evidence=evidence), url + path
+            HookResult(hook_name, passed=True, reason=success_message, evidence=evidence),
+            url + path,
         )
 
     def _probe_tasks_directly(self, tasks: list[str]) -> str:

@@ -1,4 +1,8 @@
-"""Stores AWS's notices, and starts the deployments that replace the nodes it is going to stop."""
+"""Stores AWS's retirement notices, and starts deployments to replace the affected nodes.
+
+A node is *due* if it needs replacing, for example because AWS is going to stop it or it's in the
+wrong Availability Zone. The names of the executions that replace such nodes start with ``DUE``.
+"""
 
 from __future__ import annotations
 
@@ -74,8 +78,11 @@ def build_redeploy_request(plan: DuePlan) -> dict[str, object]:
 class Maintainer:
     """Replaces nodes before AWS stops them.
 
-    ``name`` identifies the cluster in messages, ``plans`` stores what ``status`` shows, ``deploys``
-    starts and lists deploy executions, and ``configured`` returns the relevant configuration.
+    ``name``: identifies the cluster in messages.
+    ``home``: the account, region, ECS cluster and services in which the nodes run.
+    ``plans``: stores the plans, which ``quorumshift status`` shows.
+    ``deploys``: starts and lists deploy executions.
+    ``configured``: returns the settings that can delay a replacement, such as a freeze.
     """
 
     name: Sender
@@ -93,11 +100,12 @@ class Maintainer:
         """Store the event if it's an AWS Health retirement notice that may affect the cluster's
         tasks.
 
-        The stored notice lists the services whose tasks it names (``itemised``).
+        The stored notice lists the services whose tasks it names. If they can't be looked up, the
+        notice is stored anyway, and applies to all tasks.
         """
         if not (notice := read_retirement(event, self.home, self.clock.now())):
             return
-        with contextlib.suppress(Exception):  # it must be stored; then it concerns all tasks
+        with contextlib.suppress(Exception):
             affected = (
                 placement
                 for placement in self.tasks.placements()
@@ -111,7 +119,7 @@ class Maintainer:
 
     def run(
         self,
-        facts: ClusterAnalysis,
+        analysis: ClusterAnalysis,
         request: Callable[[DuePlan], Mapping[str, object]],
         *,
         busy: bool,
@@ -124,7 +132,7 @@ class Maintainer:
 
         ``plan.rule`` is the rule that delays the replacement, if any.
         """
-        plan, last_execution = self.plan(facts, busy=busy)
+        plan, last_execution = self.plan(analysis, busy=busy)
         if not plan.nodes:
             return ""
         name = ""
@@ -139,9 +147,12 @@ class Maintainer:
         return name
 
     def plan(
-        self, facts: ClusterAnalysis, *, busy: bool, held: bool = False, failing: bool = False
+        self, analysis: ClusterAnalysis, *, busy: bool, held: bool = False, failing: bool = False
     ) -> tuple[DuePlan, LastExecution]:
         """Work out which nodes are due for replacement, and whether anything delays that.
+
+        ``busy`` means that a deployment or an execution is in progress, ``held`` that a deployment
+        is held, and ``failing`` that recently started tasks are failing.
 
         Returns the plan and the latest deploy execution, which is read only if a node is due.
         """
@@ -151,7 +162,7 @@ class Maintainer:
         )
         placements = self.tasks.placements()
         circumstances = self.configured()
-        if not (draft := plan_due(facts, placements, notices, circumstances)).nodes:
+        if not (draft := plan_due(analysis, placements, notices, circumstances)).nodes:
             return draft, LastExecution()
         last_execution = self.deploys.last()
         ended_at = last_execution.stopped if last_execution.name.startswith(f"{DUE}-") else None
@@ -163,9 +174,10 @@ class Maintainer:
             failed_at=None if last_execution.succeeded else ended_at,
         )
         if draft.nodes[0].due is ReplacementReason.WRONG_ZONE:
+            # Only zone rebalancing has to wait after an earlier replacement.
             last_attempt = self.deploys.last_of(DUE, self.clock.now() - _DAY_SECONDS)
             circumstances = replace(circumstances, replaced_at=last_attempt.stopped)
-        return plan_due(facts, placements, notices, circumstances), last_execution
+        return plan_due(analysis, placements, notices, circumstances), last_execution
 
     def why_hold_must_end(self) -> str:
         """Describe the nodes whose replacement is too urgent to wait for a held deployment, or

@@ -40,8 +40,10 @@ _WRITE_RETRY_SECONDS = 30.0
 class Ownership:
     """Claims the service for an execution, and checks the claim before each step that matters.
 
-    ``is_running``: takes an execution's ARN. An execution without a claim isn't checked: it's a
-    guard's, it began before an upgrade, or it's a rollback that couldn't reach the table.
+    An execution without a claim isn't checked: it's a guard's, it began before an upgrade, or it's
+    a rollback that couldn't reach the DynamoDB table.
+
+    ``is_running``: returns whether the execution with this ARN is running.
     ``list_step_tasks``: returns the ARNs of the unfinished pre-deploy tasks.
     ``wait_seconds``: how long an execution waits for such a task.
     """
@@ -70,7 +72,7 @@ class Ownership:
                 self.clock.sleep(PAUSE)
                 owner = self._read_as_owner(execution)
             return self._find_other_steps(owner, state) if state.pre_deploy else Claim(owns=True)
-        return Claim()
+        return Claim()  # only reached by a rollback that continues without ownership
 
     def check_during_build(self, state: DeployState) -> None:
         """Raise ``StoppedForAnother`` if the execution has been replaced. A build is harmless, so

@@ -58,8 +58,8 @@ from quorumshift.usecases.routing import RoutingCheck
 from quorumshift.usecases.vote_locks import VoteLocks
 
 _MAX_PAUSE_SECONDS = 30.0
-"""The longest pause before the second observation. The policy's time may be longer than ``Keep``
-may run."""
+"""The longest pause before the second observation. The policy's stabilisation period may exceed
+this Lambda function's timeout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +78,7 @@ class PeriodicResult:
 
 @dataclass(frozen=True, slots=True)
 class PeriodicReconciler:
-    """Repairs what executions have left behind. ``bootstrapper``: runs first, if there is one."""
+    """Repairs what executions have left behind. If there's a ``bootstrapper``, it runs first."""
 
     observer: Observer
     locks: VoteLocks
@@ -110,52 +110,51 @@ class PeriodicReconciler:
         """
         bootstrap_problem = self.bootstrapper.ensure() if self.bootstrapper else ""
         try:
-            facts = self.observe()
+            observation = self.observe()
         except Exception:
             self._renew_expiring_locks()
             raise
-        actions = decide(facts, self.policy)
-        if bootstrap_problem:  # it would report a lost quorum
+        actions = decide(observation, self.policy)
+        if bootstrap_problem:  # reconciling would report a lost quorum
             actions = tuple(action for action in actions if action is not PeriodicAction.RECONCILE)
-        result = self._perform_actions(actions, facts)
+        result = self._perform_actions(actions, observation)
         if result.gaps:
-            result, facts = self._confirm_problems(result, facts)
+            result, observation = self._confirm_problems(result, observation)
         no_cluster_reason = self.bootstrapper and (
-            bootstrap_problem or self.bootstrapper.report_loss(facts.cluster)
+            bootstrap_problem or self.bootstrapper.report_loss(observation.cluster)
         )
-        self._send_alerts(result, facts, has_no_cluster=bool(no_cluster_reason))
+        self._send_alerts(result, observation, has_no_cluster=bool(no_cluster_reason))
         if no_cluster_reason:
             return replace(result, failed=(*result.failed, f"bootstrap: {no_cluster_reason}"))
-        return self._run_maintenance(result, facts)
+        return self._run_maintenance(result, observation)
 
     def _send_alerts(
-        self, result: PeriodicResult, facts: PeriodicObservation, *, has_no_cluster: bool
+        self, result: PeriodicResult, observation: PeriodicObservation, *, has_no_cluster: bool
     ) -> None:
-        """Alert the operator to each problem in ``result`` that isn't reported elsewhere.
-
-        ``facts.moving`` means that a handover is running.
-        """
+        """Alert the operator to each problem in ``result`` that isn't reported elsewhere."""
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
         reported_elsewhere = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if has_no_cluster else (QUORUM_LOST,)
         gaps = (gap for gap in result.gaps if gap.code not in (*reported_elsewhere, MISROUTED))
         self.alerter.report_gaps(gaps, self.clock.now())
         is_handled = (
-            has_no_cluster or facts.handover_running or PeriodicAction.RECONCILE in result.actions
+            has_no_cluster
+            or observation.handover_running
+            or PeriodicAction.RECONCILE in result.actions
         )
         if not is_handled and any(gap.code == QUORUM_LOST for gap in result.gaps):
-            self.alerter.report_unreconciled(facts.cluster, "")
+            self.alerter.report_unreconciled(observation.cluster, "")
         for gap in result.gaps:
             if gap.code == MISROUTED:
-                self.alerter.report_misrouting(gap, facts.cluster)
+                self.alerter.report_misrouting(gap, observation.cluster)
 
     def _run_maintenance(
-        self, result: PeriodicResult, facts: PeriodicObservation
+        self, result: PeriodicResult, observation: PeriodicObservation
     ) -> PeriodicResult:
         """Start replacing any nodes that AWS plans to stop, and add the outcome to ``result``."""
-        if not self.maintain or facts.under_way:  # a deployment replaces every task anyway
+        if not self.maintain or observation.under_way:  # a deployment replaces every task anyway
             return result
         try:
-            started = self.maintain(facts.cluster, facts.handover_running)
+            started = self.maintain(observation.cluster, observation.handover_running)
         except Transient as error:  # the next run tries again
             return replace(result, failed=(*result.failed, f"node maintenance: {error}"))
         return (
@@ -199,7 +198,7 @@ class PeriodicReconciler:
         rolling_back = active is not None and not other
         seconds_since_end = self.followers.seconds_since_end(latest.execution)
         grace_cutoff = self.clock.now() - WATCHDOG_GRACE_SECONDS
-        facts = PeriodicObservation(
+        observation = PeriodicObservation(
             cluster=self.observer.observe(latest.id if running or rolling_back else None),
             own_deployment=details,
             rollback_running=rolling_back,
@@ -211,28 +210,28 @@ class PeriodicReconciler:
             unanswered_hook=self.handovers.unanswered(latest.id, grace_cutoff) if running else "",
             suspended_for=suspended,
         )
-        return self._add_external_deployment(facts)
+        return self._add_external_deployment(observation)
 
-    def _add_external_deployment(self, facts: PeriodicObservation) -> PeriodicObservation:
+    def _add_external_deployment(self, observation: PeriodicObservation) -> PeriodicObservation:
         """Add the details of an active deployment that quorumshift didn't start, if there is one.
 
-        A deployment doesn't count if it creates the service, or if it has our mark and just wasn't
-        listed yet.
+        A deployment doesn't count if it creates the service, or if it has our metadata and just
+        wasn't listed yet.
 
-        It's ``unguarded`` if it should have invoked our hooks by now, but none has logged a result.
+        It's unguarded if it should have invoked our hooks by now, but none has logged a result.
         """
-        if not facts.other:
-            return facts
-        details = self.deployments.brief(facts.other)
+        if not observation.other:
+            return observation
+        details = self.deployments.brief(observation.other)
         if details.undoes:
             details = self.deployments.brief(details.undoes)
         started_by_us = details.revision is not None
         if started_by_us or details.creates_service:
-            return facts
+            return observation
         cluster = self.observer.observe(details.id)
         unguarded = needs_hooks(details, cluster) and not self.evidence().read(details.id)
         return replace(
-            facts,
+            observation,
             cluster=cluster,
             reverse_handovers=self.handovers.state(details.id).ended,
             foreign=details,
@@ -240,7 +239,7 @@ class PeriodicReconciler:
         )
 
     def _perform_actions(
-        self, actions: Iterable[PeriodicAction], facts: PeriodicObservation
+        self, actions: Iterable[PeriodicAction], observation: PeriodicObservation
     ) -> PeriodicResult:
         """Perform each action even if others fail, check the traffic routing, and collect the
         results.
@@ -249,21 +248,23 @@ class PeriodicReconciler:
         misrouted traffic.
         """
         done, failed, messages = [], [], []
-        gaps = list(gaps_of(facts, self.policy))
+        gaps = list(gaps_of(observation, self.policy))
         for action in actions:
             try:
-                message = self._perform_action(action, facts)
+                message = self._perform_action(action, observation)
             except Exception as error:  # noqa: BLE001 # it becomes a gap, and the next action runs
                 failed.append(f"{action.value}: {error}")
-                gaps.append(action_failed(action, str(error), facts.cluster))
+                gaps.append(action_failed(action, str(error), observation.cluster))
                 continue
             done.append(action.value)
             if message and self._record_notification(
-                f"{self._build_daily_key(facts)}-{action.value}"
+                f"{self._build_daily_key(observation)}-{action.value}"
             ):
                 messages.append(message)
         try:
-            problem = None if facts.under_way else self.routing.find_problem(facts.cluster)
+            problem = (
+                None if observation.under_way else self.routing.find_problem(observation.cluster)
+            )
             if problem and problem.code == MISROUTED:  # the test listener alone pages nobody
                 gaps.append(problem)
         except Exception as error:  # noqa: BLE001 # the other gaps must still be reported
@@ -271,7 +272,7 @@ class PeriodicReconciler:
         return PeriodicResult(tuple(done), tuple(failed), tuple(messages), tuple(gaps))
 
     def _confirm_problems(
-        self, first: PeriodicResult, facts: PeriodicObservation
+        self, first: PeriodicResult, observation: PeriodicObservation
     ) -> tuple[PeriodicResult, PeriodicObservation]:
         """Pause, observe again and retry the failed actions. Keep only the problems found both
         times."""
@@ -281,16 +282,18 @@ class PeriodicReconciler:
             pause = max(pause, ROLLBACK_VISIBLE_SECONDS)
         self.clock.sleep(pause)
         try:
-            facts = self.observe()
+            observation = self.observe()
         except Transient:
-            return first, facts
+            return first, observation
         to_retry = [
-            action for action in decide(facts, self.policy) if failure_code(action) in codes
+            action for action in decide(observation, self.policy) if failure_code(action) in codes
         ]
-        second = self._perform_actions(to_retry, facts)
-        lasting = tuple(gap for gap in second.gaps if gap.code in codes)
+        second = self._perform_actions(to_retry, observation)
+        confirmed_gaps = tuple(gap for gap in second.gaps if gap.code in codes)
         done, messages = first.actions + second.actions, first.messages + second.messages
-        return PeriodicResult(done, first.failed + second.failed, messages, lasting), facts
+        return PeriodicResult(
+            done, first.failed + second.failed, messages, confirmed_gaps
+        ), observation
 
     def _record_notification(self, cause: str) -> bool:
         """Record that the message for ``cause`` is being sent, and return ``False`` if it already
@@ -307,18 +310,18 @@ class PeriodicReconciler:
             with contextlib.suppress(ChangeRefused):
                 self.locks.renew(cluster)
 
-    def _perform_action(self, action: PeriodicAction, facts: PeriodicObservation) -> str:
+    def _perform_action(self, action: PeriodicAction, observation: PeriodicObservation) -> str:
         """Perform one repair action, and return a message for the operator or an empty string."""
-        deployment = facts.deployment
+        deployment = observation.deployment
         if action is PeriodicAction.LOCK_QUORUM:
-            self.locks.step_towards_quorum(facts.cluster)
+            self.locks.step_towards_quorum(observation.cluster)
         elif action is PeriodicAction.RENEW:
-            self.locks.renew(facts.cluster)
+            self.locks.renew(observation.cluster)
         elif action is PeriodicAction.ANSWER:
             reason = "the handover ended without reporting a result"
             failure = HookResult(HANDOVER_STAGE, passed=False, reason=reason)
             no_retries = RetryBudget(self.clock, self.clock.now())
-            hook = HookInvocation(deployment, facts.unanswered_hook)
+            hook = HookInvocation(deployment, observation.unanswered_hook)
             send_result(hook, failure, self.answers, self.evidence, no_retries)
             return (
                 f"Marked the {HANDOVER_STAGE} hook of deployment {deployment} as Failed because "
@@ -348,19 +351,19 @@ class PeriodicReconciler:
             if result.blocked:
                 raise ChangeRefused(result.reason)
         elif action is PeriodicAction.RELEASE:
-            self._release_unneeded_locks(facts)
+            self._release_unneeded_locks(observation)
         elif action is PeriodicAction.FINISH_REPLACEMENT:
-            return self._finish_replacement(facts.cluster)
+            return self._finish_replacement(observation.cluster)
         elif action is PeriodicAction.CLEAN_UP:
-            return self._clean_up(facts.suspended_for or deployment)
+            return self._clean_up(observation.suspended_for or deployment)
         return ""
 
-    def _release_unneeded_locks(self, facts: PeriodicObservation) -> None:
+    def _release_unneeded_locks(self, observation: PeriodicObservation) -> None:
         """Release locks that protect no vote, unless votes are being moved or a deployment has
         begun since the observation."""
-        if self.handovers.running() or (not facts.under_way and self.deployments.active()):
+        if self.handovers.running() or (not observation.under_way and self.deployments.active()):
             return
-        self.locks.release(locks_to_release(facts, self.policy))
+        self.locks.release(locks_to_release(observation, self.policy))
 
     def _finish_replacement(self, cluster: ClusterObservation) -> str:
         """Finish a node replacement that an interrupted ``quorumshift replace`` left behind.
@@ -377,10 +380,10 @@ class PeriodicReconciler:
         text = f"Auto scaling was still suspended after deployment {deployment} ended"
         return f"{text}, and has now been resumed." + (f" {lock_note}." if lock_note else "")
 
-    def _build_daily_key(self, facts: PeriodicObservation) -> str:
+    def _build_daily_key(self, observation: PeriodicObservation) -> str:
         """Build a deduplication key from the deployment and the date, to send a message once a
         day."""
-        subject = facts.deployment or "votes"
+        subject = observation.deployment or "votes"
         return f"{subject}-{datetime.fromtimestamp(self.clock.now(), UTC):%Y-%m-%d}"
 
 

@@ -1,4 +1,4 @@
-"""Decides a handover execution's next step, and explains an end without the votes on green."""
+"""Plans a handover's next step, and explains why one ended without moving the votes to green."""
 
 from __future__ import annotations
 

@@ -62,8 +62,9 @@ class PreDeploySteps:
             "previousTaskDefinition": arn_suffix(state.revision.old),
             "image": state.revision.image,
         }
-        longest = sum(step.seconds for step in steps) + LAMBDA_LIMIT_SECONDS
-        self.ownership.begin_steps(state, until=self.clock.now() + longest)
+        # A function that we stop waiting for may keep running until Lambda's own limit.
+        max_seconds = sum(step.seconds for step in steps) + LAMBDA_LIMIT_SECONDS
+        self.ownership.begin_steps(state, until=self.clock.now() + max_seconds)
         messages = {step.name: self._run_step(step, event, state) for step in steps}
         self.ownership.end_steps(state)
         return passed | messages

@@ -40,7 +40,7 @@ class Reconciled:
     """The result of one reconciliation."""
 
     started: str
-    """The name of the execution that was started; empty: none is needed, or one runs already."""
+    """The name of the new execution, or empty if none is needed or one is already running."""
     reason: str
     """Why it was started, or why not."""
     needs_alert: bool = False
@@ -51,8 +51,8 @@ class Reconciled:
 
 @dataclass(frozen=True, slots=True)
 class Reconciler:
-    """Starts a handover when votes and tasks differ. ``bootstrapper``: runs first, if there is
-    one."""
+    """Starts a handover when the voters and tasks differ. If there's a ``bootstrapper``, it runs
+    first."""
 
     handover: Handover
     handovers: Handovers
@@ -101,10 +101,10 @@ class Reconciler:
         if self.handovers.running():
             return Reconciled(started="", reason="another execution is already updating the voters")
         has_problem = iteration.problem_since is not None
-        cause = fingerprint(
+        deduplication_key = fingerprint(
             state.cluster, SAME_PROBLEM_SECONDS if has_problem else SAME_CAUSE_SECONDS
         )
-        return Reconciled(self.handovers.reconcile(cause), iteration.reason)
+        return Reconciled(self.handovers.reconcile(deduplication_key), iteration.reason)
 
 
 def list_voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
@@ -151,9 +151,11 @@ class HandoverResumer:
 class NodeReplacer:
     """Replaces a node without a deployment.
 
-    It raises the desired count by one, and records which task leaves. The votes then follow the
-    tasks, as always between deployments, and leave that one out. Whoever sees that it has left
-    restores the desired count: the command, or the periodic reconciler if the command has died.
+    It raises the desired count by one, and records which task is leaving. The reconciler then moves
+    the votes to the other tasks. Once the node has left, ``quorumshift replace`` restores the
+    desired count, or the periodic reconciler does if that command was interrupted.
+
+    ``replacement.tasks`` is the original desired count.
     """
 
     size: ServiceSize
@@ -195,7 +197,7 @@ class NodeReplacer:
             return None
         progress = progress_of(replacement, cluster, policy)
         if progress is not ReplacementProgress.MOVING:
-            # The count first: then ECS itself stops the task that is not locked, and starts none.
+            # Lower the count first, so that ECS stops the unlocked task and doesn't replace it.
             self.size.change(replacement.tasks + 1, replacement.tasks)
             if progress is ReplacementProgress.LEFT and leaving_node(cluster) is not None:
                 self.size.stop(replacement.task, "replaced by the operator (quorumshift replace)")

@@ -1,8 +1,8 @@
 """Saves snapshots, and recovers a cluster that has lost its quorum.
 
-Recovery prefers a survivor to a snapshot, which is older. It uses a port on the task, because a new
-revision means empty disks. The function sends the snapshot, so that no task needs access to the
-bucket.
+Recovery prefers a surviving node's data to a snapshot, which is older. It restarts the server
+through a port on the running task, because a new revision's tasks would have empty disks. The
+Lambda function sends the snapshot to the task, so that no task needs access to the bucket.
 """
 
 from __future__ import annotations
@@ -34,8 +34,9 @@ _AFTER_RESTORE_SECONDS = 30.0
 class QuorumRecovery:
     """Plans and carries out the recovery of a lost quorum.
 
-    ``restart``: ``None`` if the service does not offer it. ``snapshots``: ``None`` if none are
-    saved. ``bootstrapper``: ``None`` if the service bootstraps itself.
+    ``restart``: restarts a member as a single-node cluster, or is ``None`` if the service can't.
+    ``snapshots``: ``None`` if the service saves no snapshots.
+    ``bootstrapper``: ``None`` if the service bootstraps itself.
     """
 
     observer: Observer
@@ -46,7 +47,7 @@ class QuorumRecovery:
     policy: Policy
     bootstrapper: Bootstrapper | None = None
     snapshot_location: str = ""
-    """The location of the snapshot to restore; empty: the newest."""
+    """The location of the snapshot to restore. If it's empty, the newest snapshot is used."""
 
     def plan(self) -> RecoveryPlan:
         """Plan how to recover the quorum, without changing anything. Raises ``Transient``.
@@ -72,7 +73,11 @@ class QuorumRecovery:
         return self.bootstrapper.plan(plan, cluster, has_snapshot=bool(snapshot))
 
     def _plan_from_data(self, cluster: ClusterObservation) -> RecoveryPlan:
-        """Plan the recovery from a voter's data or from a snapshot."""
+        """Plan the recovery from a surviving voter's data or, if every voter is lost, from a
+        snapshot.
+
+        The plan also says whether a snapshot of the survivor can be saved before it restarts.
+        """
         if self.restart is None:
             return plan_recovery(cluster, None)
         running = [node.address for node in cluster.nodes if node.task or node.stopping]
@@ -90,9 +95,9 @@ class QuorumRecovery:
     def recover(self, way: str, seconds: float) -> Recovered:
         """Carry out the recovery that the operator agreed to, then have the other tasks join.
 
-        ``way`` identifies the agreed plan (``RecoveryPlan.way``). Nothing changes unless two
-        observations, a stabilisation period apart, both lead to that plan. ``seconds`` is the
-        caller's remaining time, which limits a restore.
+        ``confirmation_key`` identifies the agreed plan. Nothing changes unless two observations, a
+        stabilisation period apart, both lead to that plan. ``seconds`` is the caller's remaining
+        time, which limits a restore.
 
         Raises ``ChangeRefused`` if the task refuses, ``SnapshotFailed``, and ``Transient`` if the
         task doesn't respond or become the leader in time.
@@ -110,8 +115,8 @@ class QuorumRecovery:
         elif self.restart:
             self._start_single_node_cluster(self.restart, second_plan, restore_deadline)
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
-        joining = retry_until(self.reconciler.reconcile, self.clock, deadline)
-        return Recovered(second_plan, done=True, next=joining.reason)
+        reconcile_result = retry_until(self.reconciler.reconcile, self.clock, deadline)
+        return Recovered(second_plan, done=True, next=reconcile_result.reason)
 
     def _start_single_node_cluster(
         self, restart: MemberRestart, plan: RecoveryPlan, restore_deadline: float
@@ -124,7 +129,7 @@ class QuorumRecovery:
             chunks = self.snapshots.read(plan.snapshot.location)
             seconds_left = restore_deadline - self.clock.now()
             restart.restore(plan.address, plan.snapshot.size, chunks, seconds_left)
-        # A second call of the function would find a quorum, and do nothing. So wait for AWS here.
+        # This retries AWS errors itself: a second invocation would find a quorum and do nothing.
         self._wait_until_only_voter(plan)
 
     def _wait_until_only_voter(self, plan: RecoveryPlan) -> None:

@@ -24,7 +24,7 @@ from quorumshift.domain.text import and_list
 def require_safeguards_for_image(request: Request, deployed: Safeguards) -> None:
     """Raise ``DeploymentRefused`` if the request's image or commit would miss a safeguard."""
     if request.require_safeguards and request.has_image:
-        _require(request.require_safeguards, deployed)
+        _require_safeguards(request.require_safeguards, deployed)
 
 
 def require_safeguards_for_revision(
@@ -37,10 +37,15 @@ def require_safeguards_for_revision(
     deployed = safeguards_of_settings(settings)
     if request.require_safeguards.alarms:
         deployed = replace(deployed, alarms=tuple(alarm.name for alarm in read_alarms()))
-    _require(request.require_safeguards, deployed)
+    _require_safeguards(request.require_safeguards, deployed)
 
 
 def _is_new_version(request: Request, revision: RevisionChange) -> bool:
+    """Return whether the request deploys something new, as opposed to a rollback or a redeployment.
+
+    That means an image or a commit, an image tag that has moved, a later revision, or changed
+    settings.
+    """
     if request.is_rollback:
         return False
     if request.has_image or revision.moved:
@@ -51,7 +56,7 @@ def _is_new_version(request: Request, revision: RevisionChange) -> bool:
     return bool(request.apply_settings) and revision.new != revision.old
 
 
-def _require(required: Safeguards, deployed: Safeguards) -> None:
+def _require_safeguards(required: Safeguards, deployed: Safeguards) -> None:
     if missing := required.list_missing_from(deployed):
         raise DeploymentRefused(
             "the configuration file has safeguards that the deployed stacks lack: "

@@ -23,27 +23,26 @@ PAUSE_SECONDS = 10.0
 RESERVE_SECONDS = 200.0
 """Seconds reserved for the last try, which may have to wait for the cluster and for AWS."""
 IN_FLIGHT_SECONDS = 65.0
-"""How long the function of ``CreateDeployment`` may still work after its execution was stopped: its
-last try, and none after it."""
+"""How long the ``CreateDeployment`` function may keep running after its execution was stopped. This
+covers the current attempt, since no retry follows."""
 _NOTIFY_RETRY_SECONDS = 45.0
-"""How long the last notification is retried. Its state is not retried for that."""
+"""How long to retry the last notification. The state machine doesn't retry a failed send."""
 PAUSE = 2.0
-"""Seconds between two observations."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetryBudget:
-    """A time limit for retries. ``until``: no try begins after this time, in epoch seconds."""
+    """A time limit for retries. No retry begins after ``until``, in epoch seconds."""
 
     clock: Clock
     until: float
 
     @classmethod
     def of(cls, context: object, clock: Clock) -> RetryBudget:
-        """Return the budget that ends shortly before the Lambda invocation of ``context`` times
-        out. Without such a context there is one try."""
-        remaining = getattr(context, "get_remaining_time_in_millis", None)
-        seconds_left = remaining() / 1000 - RESERVE_SECONDS if remaining else 0.0
+        """Return a budget that ends shortly before the Lambda invocation times out. If ``context``
+        isn't a Lambda context, the budget allows only one attempt."""
+        get_remaining_ms = getattr(context, "get_remaining_time_in_millis", None)
+        seconds_left = get_remaining_ms() / 1000 - RESERVE_SECONDS if get_remaining_ms else 0.0
         return cls(clock, clock.now() + seconds_left)
 
     def call(self, action: Callable[[], T]) -> T:

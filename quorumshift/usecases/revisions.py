@@ -1,7 +1,10 @@
-"""Decides which revision and which image a request means.
+"""Decides which revision and image a request deploys.
 
-The preview and the state ``RegisterTaskDefinition`` both ask here, so what is shown is what is
-deployed. Only :func:`register_revision` changes anything.
+The preview and the ``RegisterTaskDefinition`` state both use this module, so the preview matches
+what is deployed. Only :func:`register_revision` changes anything.
+
+The *live* revision is the one that is serving. *Pending settings* are task settings that a stack
+update has registered as a revision, but that haven't been deployed.
 """
 
 from __future__ import annotations
@@ -49,8 +52,8 @@ class Choice:
     ``serving_digest``: the digest that runs now, if the live revision names a tag.
     ``tag_moved``: the live revision is deployed again, but its tag names another image by now.
     ``as_served``: the image was chosen by the digest that served, and not by its tag.
-    ``refusals``: why it must not be deployed.
-    ``warnings``: where it may differ from what was meant.
+    ``refusals``: the reasons why this choice must not be deployed.
+    ``warnings``: the ways in which it may differ from what the user intended.
     ``image_containers``: the names of the containers that get ``image``, if there are several.
     """
 
@@ -164,7 +167,9 @@ class Revisions:
         stack = StackSettings(definitions, live, ADVICE_LIMIT)
         numbers = map(revision_number, definitions.newer_than(live)[:_MAX_NEWER_REVISIONS])
         newer = list(filter(None, map(definitions.find, numbers)))
-        has_stack = any(one.is_from_stack for one in newer) or any(definitions.recorded_numbers())
+        has_stack = any(candidate.is_from_stack for candidate in newer) or any(
+            definitions.recorded_numbers()
+        )
         if has_stack and stack.owns_settings:
             pending = stack.describe_pending()
             return [f"this deployment leaves out pending settings: {pending}"] if pending else []
@@ -173,7 +178,7 @@ class Revisions:
                 continue
             settings = list_changed_settings(definitions, live, revision.arn)
             if not settings or definitions.original_number(revision.number) != revision.number:
-                continue
+                continue  # it changes no setting, or it's a copy that a stack update made
             if revision.number in stack.served:
                 break  # it was rolled back, and it may be a copy of the revisions before it
             return [
@@ -202,8 +207,7 @@ class Revisions:
         """Add a warning if the choice returns to an image that an earlier deployment replaced, or a
         refusal if an irreversible deployment has happened since.
 
-        In the history, ``over`` is the revision that a deployment replaced, and ``was`` is its
-        digest.
+        The history lists the successful deployments, newest first.
         """
         history = self.definitions.history()
         if not any(deployment.irreversible for deployment in history):
@@ -220,31 +224,31 @@ class Revisions:
             if digest and self.images.can_look_up(image):
                 return self.images.runs(image, digest)
             revision = self.definitions.find(number)
-            named = revision.image if revision else ""
-            digest = digest or digest_of(named)
+            revision_image = revision.image if revision else ""
+            digest = digest or digest_of(revision_image)
             if digest and digest_of(image):
                 return digest == digest_of(image)
-            return named == choice.image
+            return revision_image == choice.image
 
         if ran_image(revision_number(choice.live), choice.serving_digest):
             return choice
         family = arn_suffix(choice.live).rpartition(":")[0]
-        irreversible = None
+        irreversible_revision = None
         for deployment in history:
             if deployment.irreversible:
-                irreversible = deployment.revision
+                irreversible_revision = deployment.revision
             if not deployment.over or not ran_image(deployment.over, deployment.was):
                 continue
             text = (
                 f"this deployment returns to the image {choice.image}, which "
                 f"{family}:{deployment.revision} replaced"
             )
-            if irreversible is None:
+            if irreversible_revision is None:
                 warning = f"{text}. If you only want to change settings, pass the serving image too"
                 return replace(choice, warnings=(*choice.warnings, warning))
             refusal = (
                 f"{text}. It may not be able to read the current data, because the deployment of "
-                f"{family}:{irreversible} was marked irreversible. Use a newer image. If you have "
+                f"{family}:{irreversible_revision} was marked irreversible. Use a newer image. If you have "
                 "already converted the data back, run `quorumshift deploy --image IMAGE` first"
             )
             return replace(choice, refusals=(*choice.refusals, refusal))
@@ -266,11 +270,11 @@ class Revisions:
                     "For an adopted service, deploy your own revision with --task-definition. "
                     f"Otherwise, {UPGRADE}"
                 )
-        elif (named := request.task_definition or CURRENT) == CURRENT:
+        elif (requested := request.task_definition or CURRENT) == CURRENT:
             # Maintenance skips the pre-deploy steps, so a moved tag must not bring a new image.
             return stack.live, request.is_maintenance
         else:
-            base = self.definitions.resolve(named)
+            base = self.definitions.resolve(requested)
             number = revision_number(base)
             if request.is_rollback and number < revision_number(stack.live):
                 return base, False
@@ -284,8 +288,8 @@ class Revisions:
                 return base, False
         if not request.has_image and stack.has_new_image_tag(revision):
             return revision.arn, False
-        differs = list_changed_settings(self.definitions, stack.live, revision.arn)
-        return revision.arn if differs else stack.live, True
+        changed_settings = list_changed_settings(self.definitions, stack.live, revision.arn)
+        return revision.arn if changed_settings else stack.live, True
 
     def _keep_serving_image(self, choice: Choice) -> Choice:
         """Keep the image that the tasks run now, even if its tag has moved."""
@@ -297,7 +301,11 @@ class Revisions:
 
     def _use_revision_image(self, choice: Choice, request: Request, stack: StackSettings) -> Choice:
         """Choose the image in the revision itself or, for a rollback, the digest that it originally
-        ran."""
+        ran.
+
+        Unless this redeploys the live revision or rolls back to one that has served, also check
+        that it doesn't return to an old image by accident.
+        """
         is_rollback = request.as_served or request.task_definition == PREVIOUS
         if digest_of(choice.image):
             self.images.check(choice.image)
@@ -373,21 +381,26 @@ class Revisions:
         self.images.check(choice.image)
         if choice.base == choice.live:
             return choice
-        unknown = f"no image digest was recorded for {arn_suffix(choice.base)}"
+        no_digest_text = f"no image digest was recorded for {arn_suffix(choice.base)}"
         serving_digest = choice.serving_digest or digest_of(self.definitions.image(choice.live))
         if not serving_digest or not self.images.runs(choice.image, serving_digest):
             warning = (
-                f"{unknown}, so this deployment uses the image that {choice.image} currently "
+                f"{no_digest_text}, so this deployment uses the image that {choice.image} currently "
                 "points to"
             )
             is_mutable = self.images.can_move(choice.image)
             return replace(choice, warnings=(warning,) if is_mutable else ())
-        same = f"{choice.image} points to the image that is already running, and {unknown}"
+        same_image_text = (
+            f"{choice.image} points to the image that is already running, and {no_digest_text}"
+        )
         fix = "To roll back to an older image, run `quorumshift deploy --image DIGEST`"
+        # Give both revisions a placeholder image, to compare only their other settings.
         if changes(*(self.definitions.contents(arn, "-") for arn in (choice.live, choice.base))):
-            return replace(choice, warnings=(f"{same}, so the image will not change. {fix}",))
+            return replace(
+                choice, warnings=(f"{same_image_text}, so the image will not change. {fix}",)
+            )
         return replace(
-            choice, refusals=(f"{same}, so this deployment would change nothing. {fix}",)
+            choice, refusals=(f"{same_image_text}, so this deployment would change nothing. {fix}",)
         )
 
 

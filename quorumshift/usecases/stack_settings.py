@@ -41,10 +41,12 @@ class StackSettings:
 
     @cached_property
     def latest(self) -> TaggedRevision | None:
-        """The stack's current revision."""
+        """The stack's current revision, from its records or, if it has none, by searching."""
         if recorded := next(self.definitions.recorded_numbers(), None):
             return self.definitions.find(recorded)
-        return next((one for one in self._read_candidates() if one.is_from_stack), None)
+        return next(
+            (candidate for candidate in self._read_candidates() if candidate.is_from_stack), None
+        )
 
     @cached_property
     def owns_settings(self) -> bool:
@@ -58,7 +60,7 @@ class StackSettings:
     @cached_property
     def served(self) -> set[int]:
         """The numbers of the revisions known to have served: the current one, and each that a past
-        deployment installed or replaced (``over``)."""
+        deployment installed or replaced."""
         history = self.definitions.history()
         numbers = [number for deployed in history for number in (deployed.revision, deployed.over)]
         return {revision_number(self.live), *filter(None, numbers)}
@@ -71,9 +73,11 @@ class StackSettings:
         return with_digest(image, digest) if digest else image
 
     def has_new_image_tag(self, revision: TaggedRevision) -> bool:
-        """Whether ``image_tag`` was changed after every deployed revision was registered.
+        """Return whether this stack revision has an ``image_tag`` that was set after every deployed
+        revision was registered.
 
-        A change therefore counts once, and never overrides an image that was deployed later.
+        A change therefore counts once, and never overrides an image that was deployed later. A copy
+        that a stack update made counts as being as old as its original.
         """
         live = self.definitions.original_number(revision_number(self.live))
         return self._changed_tag_since(live, revision) and all(
@@ -91,7 +95,7 @@ class StackSettings:
         if settings and not self.owns_settings:
             if latest.number < revision_number(self.live):
                 return ""  # the team has deployed its own task definition since the stack update
-            if not replace(self, limit=None).owns_settings:
+            if not replace(self, limit=None).owns_settings:  # confirm with a full search
                 return self.explain_own_settings(latest)
         if latest.image != self.definitions.image(self.live) and self.has_new_image_tag(latest):
             settings.insert(0, "image_tag")
@@ -115,11 +119,14 @@ class StackSettings:
         )
 
     def _changed_tag_since(self, number: int, revision: TaggedRevision) -> bool:
-        """Whether the stack had another ``image_tag`` when revision ``number`` was registered."""
+        """Return whether, when revision ``number`` was registered, the stack's ``image_tag``
+        differed from the one in ``revision``."""
         if revision.number <= number:
             return False
         found_other_tag = False
-        for earlier in (one for one in self._read_candidates() if one.number <= number):
+        for earlier in (
+            candidate for candidate in self._read_candidates() if candidate.number <= number
+        ):
             if earlier.image == revision.image:
                 return False
             if earlier.is_from_stack:
@@ -152,11 +159,18 @@ def list_changed_settings(definitions: TaskDefinitions, before: str, after: str)
 
 
 def _read_settings(definitions: TaskDefinitions, arn: str) -> dict[str, Any]:
+    """Return a revision's contents in a form for comparing settings.
+
+    The service's image becomes a placeholder. Any other image that the guard pinned to a digest
+    gets back its original reference, which ``PIN_LABEL`` records as ``reference@digest``.
+    """
     contents = definitions.contents(arn, "-")
     for container in contents["containerDefinitions"]:
-        name, _, digest = container.get("dockerLabels", {}).pop(PIN_LABEL, "").partition("@")
-        if container.get("image") == with_digest(name, digest):
-            container["image"] = name
+        original_image, _, digest = (
+            container.get("dockerLabels", {}).pop(PIN_LABEL, "").partition("@")
+        )
+        if container.get("image") == with_digest(original_image, digest):
+            container["image"] = original_image
     return contents
 
 

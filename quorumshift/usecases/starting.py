@@ -182,7 +182,7 @@ class Preemptor:
         lost the response.
         """
         active = self.monitor.deployments.active()
-        if active:  # if it is a rollback, then what it rolls back
+        if active:  # for a rollback, follow the deployment that it undoes
             other = self.monitor.deployments.brief(active).undoes or active
             return replace(
                 previous, deployment=other, stopped=self._is_recorded(other, stop_record)

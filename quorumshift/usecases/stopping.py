@@ -60,7 +60,7 @@ class StopResult:
 class DeploymentStopper:
     """Stops a deployment for the operator.
 
-    ``executions``: of the state machine ``deploy``.
+    ``executions``: the executions of the ``deploy`` state machine.
     ``observe``: observes the cluster for a deployment.
     ``request``: who stops it, and why.
     ``show_progress``: shows a line of progress when the operator has to wait.
@@ -98,8 +98,8 @@ class DeploymentStopper:
             )
             return self._stop_once_created(execution)
         self.executions.stop(execution.id, self.request.cause)
-        # The execution may have gone on between the poll and the stop, and the function of its last
-        # state still runs to its end.
+        # The execution may have advanced between the poll and the stop, and stopping it doesn't
+        # interrupt a Lambda function that is already running.
         if self.executions.place(execution.id).state == CREATE_DEPLOYMENT:
             self.show_progress(
                 "checking whether a deployment was just created; if so, it will be stopped"
@@ -189,7 +189,7 @@ class DeploymentStopper:
         """
         try:
             self.evidence.write(deployment, self.request.record)
-        except Exception as error:  # noqa: BLE001 # no fault of the log may hold up a stop
+        except Exception as error:  # noqa: BLE001 # a logging failure must not prevent the stop
             self.show_progress(
                 f"could not record your name and reason ({error}); stopping the deployment anyway"
             )
@@ -197,11 +197,11 @@ class DeploymentStopper:
     def _find_deployment(self, execution: Execution) -> str | None:
         """Return the ID of the execution's deployment, or ``None`` if it has none.
 
-        Search for a deployment marked with the execution's ID first, then fall back to the
-        execution's data.
+        Search the deployments' metadata for the execution first, then fall back to the execution's
+        data.
         """
-        if marked := self.deployments.of_execution(execution.id, execution.since):
-            return marked
+        if deployment := self.deployments.of_execution(execution.id, execution.since):
+            return deployment
         return DeployState.read(self.executions.place(execution.id).document).deployment.id or None
 
 

@@ -25,8 +25,8 @@ from quorumshift.ports.tasks import TaskProtection
 from quorumshift.usecases.observer import Observer
 
 _MAX_LOCK_STEPS = 6
-"""How many steps are done to lock a quorum. A release, a lock and a renewal are three; tasks may
-change meanwhile, so it may take twice as many."""
+"""The limit on the steps to lock a quorum. A release, a lock and a renewal make three, which is
+doubled because tasks may change meanwhile."""
 
 
 class VoteLocks:

@@ -64,7 +64,7 @@ class EndedExecution:
 def build_crash_result(function: str, error: str, message: str, attempts: int | None) -> HookResult:
     """Build the failed result of a hook whose ``function`` ended with ``error``.
 
-    After an AWS outage it's marked ``unmade``: the check never ran, so green isn't to blame.
+    After an AWS outage it's marked ``could_not_run``, because green isn't to blame.
     """
     stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
     reason = f"{function} failed without reporting a result ({error}: {message})"

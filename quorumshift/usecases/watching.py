@@ -98,7 +98,7 @@ class RollbackStatus:
 
     @classmethod
     def waiting(cls, seconds: int = 0) -> RollbackStatus:
-        """Return a status without observations, for a rollback that was awaited for this long."""
+        """Return a ``WAIT`` status without observations, with ``seconds`` already spent waiting."""
         return cls(
             RollbackDecision.WAIT,
             reason="",
@@ -114,9 +114,12 @@ _Poll = TypeVar("_Poll", DeploymentObservation, RollbackStatus)
 
 @dataclass(frozen=True, slots=True)
 class DeploymentMonitor:
-    """Observes a deployment and its rollback. ``custom_checks``: the team's own checks, unless a
-    hook runs them between two traffic steps. ``analyzer``: its metric checks. ``allows_degraded``:
-    the polled deployment was requested with ``allowDegraded``."""
+    """Observes a deployment and its rollback.
+
+    ``custom_checks``: runs the user's checks between traffic steps, unless a hook does that.
+    ``analyzer``: evaluates the user's metric checks.
+    ``allows_degraded``: the polled deployment was requested with ``allowDegraded``.
+    """
 
     observer: Observer
     locks: VoteLocks
@@ -141,7 +144,7 @@ class DeploymentMonitor:
         """Observe the deployment, decide what happens next, and keep a quorum of the voters locked.
 
         ``missed`` is the number of failed polls so far. If AWS doesn't respond, the error is
-        returned in the observation's ``unseen`` field.
+        returned in the observation's ``aws_error`` field.
         """
         baseline = previous or DeploymentObservation(
             at=self.clock.now(),
@@ -149,14 +152,14 @@ class DeploymentMonitor:
             deadline=intervals.deadline_seconds,
             deployment=Deployment(deployment, DeploymentStatus.RUNNING),
         )
-        timed = replace(intervals.add_elapsed_time(baseline, missed), aws_error="")
+        with_elapsed_time = replace(intervals.add_elapsed_time(baseline, missed), aws_error="")
         try:
             fresh = self._run_custom_checks(
-                self._observe_deployment(deployment, timed), baseline.checks
+                self._observe_deployment(deployment, with_elapsed_time), baseline.checks
             )
             fresh = self.analyzer.analyze(fresh) if self.analyzer else fresh
         except Transient as error:
-            fresh = replace(timed, at=self.clock.now(), aws_error=str(error))
+            fresh = replace(with_elapsed_time, at=self.clock.now(), aws_error=str(error))
         observation = interpret(fresh, previous, self.policy)
         decision = (
             observation.assessment.decision
