@@ -161,7 +161,8 @@ def decode(content: bytes, file: Path | str) -> str:
             raise BadFile(file, f"is {kind}; save it as plain text in UTF-8")
     encoding = json.detect_encoding(content)  # from the byte-order mark or the zero bytes
     try:
-        text = content.decode(encoding, "surrogateescape" if "8" in encoding else "strict")
+        is_utf8 = "8" in encoding
+        text = content.decode(encoding, "surrogateescape" if is_utf8 else "strict")
     except UnicodeDecodeError:
         problem = f"looks like {encoding[:6].upper()}, but is truncated or mixes encodings"
         raise BadFile(file, f"{problem}; save it as UTF-8") from None
@@ -215,7 +216,10 @@ def _check_syntax(bare_text: str, file: Path | str) -> None:
         raise BadFile(file, problem, _line(bare_text, match.start()))
     levels = dots = 0
     for token in re.finditer(r"[][{}.,=\n]", bare_text):
-        levels += (token[0] in "[{") - (token[0] in "]}")
+        if token[0] in "[{":
+            levels += 1
+        elif token[0] in "]}":
+            levels -= 1
         dots = dots + 1 if token[0] == "." else 0  # each dot in a TOML key opens a table
         if max(levels, dots) > MOST_LEVELS:
             raise BadFile(file, _TOO_DEEP, _line(bare_text, token.start()))
@@ -276,9 +280,11 @@ def read_certificates(file: Path) -> str:
         return ssl.DER_cert_to_PEM_cert(content)
     lines = plain_spaces(decode(content, file)).split("\n")
     text = "\n".join("" if line.lstrip().startswith("#") else line for line in lines)
-    certificates, open_header = [], None
+    certificates = []
+    open_header = None  # the BEGIN line whose END line is still to come
     for boundary in _PEM_BOUNDARY.finditer(text):
-        if (boundary[1] == "BEGIN") == bool(open_header):
+        expected = "END" if open_header else "BEGIN"
+        if boundary[1] != expected:
             raise _build_error_at(
                 file, open_header or boundary, f"a certificate is truncated; {_DOWNLOAD_AGAIN}"
             )

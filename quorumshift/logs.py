@@ -55,7 +55,8 @@ def logging_ids(ids: Mapping[str, str]) -> Iterator[None]:
 def location_of(error: BaseException) -> str:
     """Return where a caught exception was raised, such as ``tasks/plan.py:12``."""
     *_, (frame, line) = traceback.walk_tb(error.__traceback__)
-    return f"{'/'.join(PurePath(frame.f_code.co_filename).parts[-2:])}:{line}"
+    short_path = "/".join(PurePath(frame.f_code.co_filename).parts[-2:])
+    return f"{short_path}:{line}"
 
 
 def emit_metrics(document: Mapping[str, object]) -> None:

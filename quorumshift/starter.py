@@ -19,7 +19,9 @@ from quorumshift.adopt import presets
 from quorumshift.adopt.team_tables import with_team_tables
 from quorumshift.domain.errors import InvalidRequest
 
-CONFIGURATION, DOCKERFILE, LAUNCHER = "quorumshift.toml", "Dockerfile", "launcher.pyz"
+CONFIGURATION = "quorumshift.toml"
+DOCKERFILE = "Dockerfile"
+LAUNCHER = "launcher.pyz"
 _SOURCES = Path(__file__).parents[1]
 _MAIN = """\
 import sys
@@ -48,7 +50,8 @@ def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
         if engine and not registry.engine(engine).reader_class():
             raise InvalidRequest(f"{server} supports only rolling deployments; omit --engine")
         return {CONFIGURATION: with_team_tables(presets.whole_file(server, name)).encode()}
-    folder, default_engine = _get_starter_folder(server), next(iter(registry.ENGINES))
+    folder = _get_starter_folder(server)
+    default_engine = next(iter(registry.ENGINES))
     file_names = {
         engine_name: CONFIGURATION if engine_name == default_engine else f"{engine_name}.toml"
         for engine_name in registry.ENGINES

@@ -138,7 +138,8 @@ class Approver:
             self.evidence.write(deployment, our_decision)
             decision = self._wait_for_first_decision(deployment, approval.pause)
             _require_same_decision(deployment, decision, approved=approved)
-        if not (approved and approval.pause is HANDOVER):
+        approves_handover = approved and approval.pause is HANDOVER
+        if not approves_handover:
             self.answers.answer(deployment, approval.question, approved)
         elif approval.question:  # passing the hook stops blue, so the handover does that
             self.handovers.start(deployment, approval.question, Colour.GREEN)

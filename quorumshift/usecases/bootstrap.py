@@ -170,9 +170,8 @@ class Bootstrapper:
         now = self.clock.now()
         cause = f"bootstrap-{version}-{step.alert.replace(' ', '-')}"
         daily_key = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
-        if not self.sent.was_sent(daily_key) and self.sent.claim(
-            f"{daily_key}-{now // _SEND_WINDOW_SECONDS:.0f}"
-        ):
+        short_lived_key = f"{daily_key}-{now // _SEND_WINDOW_SECONDS:.0f}"
+        if not self.sent.was_sent(daily_key) and self.sent.claim(short_lived_key):
             notice = no_cluster(self.service, step.alert, step.reason)
             self.notifier.notify(notice)
             self.sent.claim(daily_key)

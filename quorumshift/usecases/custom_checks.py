@@ -131,9 +131,8 @@ class MetricAnalyzer:
         A new result is also written to the evidence log. If AWS doesn't respond, that counts as
         missing data. ``analysis.shares`` are the traffic steps so far.
         """
-        if observation.deployment.progress is not DeploymentStatus.RUNNING or not is_analysed(
-            observation.deployment
-        ):
+        is_running = observation.deployment.progress is DeploymentStatus.RUNNING
+        if not is_running or not is_analysed(observation.deployment):
             return observation
         if has_passed(observation.checks):  # the votes may be moving
             return replace(observation, analysis=None)
@@ -157,7 +156,8 @@ class MetricAnalyzer:
     def _evaluate_checks(self, analysis: Analysis, observation: DeploymentObservation) -> Analysis:
         """Read each check's metrics from CloudWatch, evaluate its condition, and update the
         analysis."""
-        series, read_error = {}, ""
+        series = {}
+        read_error = ""
         try:
             analysis = replace(
                 analysis,

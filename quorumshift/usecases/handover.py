@@ -148,7 +148,8 @@ class Handover:
         the next observation shows whether the step took effect. Raises ``Transient`` if AWS doesn't
         respond.
         """
-        step, cluster = planned.plan.step, state.cluster
+        step = planned.plan.step
+        cluster = state.cluster
         if step is None:
             return StepResult(refused="")
         if (changed := self._describe_deployment_change(state, deployment)) is not None:
@@ -162,9 +163,10 @@ class Handover:
             return StepResult(failure)
         deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _RETRIED_STEPS else 0)
         while True:
-            if unreachable := self._find_newly_unreachable_voters(
+            unreachable = self._find_newly_unreachable_voters(
                 step, cluster, admits_voter=planned.plan.admits_voter
-            ):
+            )
+            if unreachable:
                 return StepResult(f"{comma_list(unreachable)} stopped responding")
             try:
                 self._execute_step(step, _list_members_to_contact(cluster, planned.asked_before))
@@ -188,9 +190,9 @@ class Handover:
         needed, because the other copies may be damaged. Otherwise, return ``None``."""
         node = cluster.node(step.address)
         removes_node = step.kind in (StepKind.REMOVE, StepKind.END)
-        if not (
-            removes_node and node and node.task and node in health_of(cluster, self._policy).healthy
-        ):
+        if not (removes_node and node and node.task):
+            return None
+        if node not in health_of(cluster, self._policy).healthy:
             return None
         if alarm := kept_by_alarm(cluster, node):
             return StepResult(alarm)
@@ -218,8 +220,8 @@ class Handover:
             self._raft.transfer(str(intact[0].raft_id), _list_members_to_contact(cluster))
         except (ChangeRefused, Transient) as error:
             return (
-                f"{comparison.sentence} The affected node is the leader, so a new node would copy its "
-                f"data. {error}"
+                f"{comparison.sentence} The affected node is the leader, so a new node would "
+                f"copy its data. {error}"
             )
         return ""
 
@@ -246,14 +248,14 @@ class Handover:
             active = self.find_active_deployment()
             if active == state.busy:
                 return None
-            return (
-                f"{active or state.busy} has {'started' if active else 'ended'} since the last poll"
-            )
+            verb = "started" if active else "ended"
+            return f"{active or state.busy} has {verb} since the last poll"
         details = self._deployments.brief(deployment)
         superseded_reason = why_superseded(self._deployments, details)
         if superseded_reason != state.superseded:
             return superseded_reason or f"{deployment} is managing the voters again"
-        if (details.progress is not DeploymentStatus.RUNNING) != state.stopped:
+        has_ended = details.progress is not DeploymentStatus.RUNNING
+        if has_ended != state.stopped:
             return f"{deployment} has ended since the last poll ({details.progress.value})"
         return None
 

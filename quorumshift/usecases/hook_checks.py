@@ -7,7 +7,6 @@ certificate for the users' host name, so it finds an expired certificate before 
 from __future__ import annotations
 
 import contextlib
-import itertools
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -183,12 +182,10 @@ class HookChecks:
         summary = f"{count} requests" if path else f"{count} WebSocket connections"
         suffix = " and a WebSocket connection" if path and websocket_path else ""
         success_message = f"{green_count} green tasks responded to {summary}{suffix}."
+        result = HookResult(hook_name, passed=True, reason=success_message, evidence=evidence)
         if not self.trial.requests:
-            return HookResult(hook_name, passed=True, reason=success_message, evidence=evidence)
-        return self._run_load_test(
-            HookResult(hook_name, passed=True, reason=success_message, evidence=evidence),
-            url + path,
-        )
+            return result
+        return self._run_load_test(result, url + path)
 
     def _probe_tasks_directly(self, tasks: list[str]) -> str:
         """Send the test requests to each task's own address, and return the first failure, if any.
@@ -201,9 +198,15 @@ class HookChecks:
             (self.probe.get, addresses.trial_path),
             (self.probe.websocket, addresses.websocket_path),
         )
-        for task, (send, path) in itertools.product(tasks if addresses.port else (), trials):
-            if path and not (reply := send(f"http://{task}:{addresses.port}{path}")).ok:
-                return reply.text
+        if not addresses.port:
+            return ""
+        for task in tasks:
+            for send, path in trials:
+                if not path:
+                    continue
+                reply = send(f"http://{task}:{addresses.port}{path}")
+                if not reply.ok:
+                    return reply.text
         return ""
 
     def _run_load_test(self, result: HookResult, url: str) -> HookResult:

@@ -157,9 +157,9 @@ class PeriodicReconciler:
             started = self.maintain(observation.cluster, observation.handover_running)
         except Transient as error:  # the next run tries again
             return replace(result, failed=(*result.failed, f"node maintenance: {error}"))
-        return (
-            replace(result, actions=(*result.actions, f"started {started}")) if started else result
-        )
+        if not started:
+            return result
+        return replace(result, actions=(*result.actions, f"started {started}"))
 
     def observe(self) -> PeriodicObservation:
         """Read the state of the cluster, our latest deployment, its handovers and auto scaling.
@@ -257,9 +257,9 @@ class PeriodicReconciler:
                 gaps.append(action_failed(action, str(error), observation.cluster))
                 continue
             done.append(action.value)
-            if message and self._record_notification(
-                f"{self._build_daily_key(observation)}-{action.value}"
-            ):
+            if not message:
+                continue
+            if self._record_notification(f"{self._build_daily_key(observation)}-{action.value}"):
                 messages.append(message)
         try:
             problem = (
@@ -290,10 +290,10 @@ class PeriodicReconciler:
         ]
         second = self._perform_actions(to_retry, observation)
         confirmed_gaps = tuple(gap for gap in second.gaps if gap.code in codes)
-        done, messages = first.actions + second.actions, first.messages + second.messages
-        return PeriodicResult(
-            done, first.failed + second.failed, messages, confirmed_gaps
-        ), observation
+        done = first.actions + second.actions
+        failed = first.failed + second.failed
+        messages = first.messages + second.messages
+        return PeriodicResult(done, failed, messages, confirmed_gaps), observation
 
     def _record_notification(self, cause: str) -> bool:
         """Record that the message for ``cause`` is being sent, and return ``False`` if it already

@@ -111,10 +111,10 @@ class PreDeploySteps:
         invoked_at = self.clock.now()
         deadline = invoked_at + step.seconds
         answer = self.functions.ask(step.function, event, step.seconds)
-        while (
-            answer.never_started
-            and (seconds_left := deadline - self.clock.now() - _RETRY_SECONDS) > 0
-        ):
+        while answer.never_started:
+            seconds_left = deadline - self.clock.now() - _RETRY_SECONDS
+            if seconds_left <= 0:
+                break
             self.clock.sleep(_RETRY_SECONDS)
             invoked_at = self.clock.now()
             answer = self.functions.ask(step.function, event, seconds_left)

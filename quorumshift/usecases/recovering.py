@@ -136,10 +136,12 @@ class QuorumRecovery:
         """Wait until the restarted node is the only voter. Raises ``Transient`` after the
         deadline."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
-        while not _is_only_voter(
-            retry_until(lambda: self.observer.observe(deployment=None), self.clock, deadline),
-            plan.address,
-        ):
+        while True:
+            cluster = retry_until(
+                lambda: self.observer.observe(deployment=None), self.clock, deadline
+            )
+            if _is_only_voter(cluster, plan.address):
+                return
             if self.clock.now() >= deadline:
                 raise Transient(
                     f"{plan.address} is restarting as a single-node cluster but has not become the "

@@ -83,7 +83,8 @@ class Revisions:
         image. Raises ``InvalidRequest`` if the image or the revision doesn't exist, or if ECS
         couldn't start the image.
         """
-        definitions, image = self.definitions, built or request.image
+        definitions = self.definitions
+        image = built or request.image
         live = definitions.live()
         stack = StackSettings(definitions, live)
         base, only_settings = self.choose_base(request, stack)
@@ -94,8 +95,8 @@ class Revisions:
         if request.apply_settings and stack.latest and not stack.owns_settings:
             refusal = f"applySettings: {stack.explain_own_settings(stack.latest)}"
         # Pending settings can be older than an irreversible deployment without undoing it.
-        if not only_settings:
-            refusal = refusal or definitions.why_not_back(base)
+        if not only_settings and not refusal:
+            refusal = definitions.why_not_back(base)
         if request.task_definition:
             choice = self._choose_containers(choice, request)
         if request.source and not built:
@@ -167,9 +168,8 @@ class Revisions:
         stack = StackSettings(definitions, live, ADVICE_LIMIT)
         numbers = map(revision_number, definitions.newer_than(live)[:_MAX_NEWER_REVISIONS])
         newer = list(filter(None, map(definitions.find, numbers)))
-        has_stack = any(candidate.is_from_stack for candidate in newer) or any(
-            definitions.recorded_numbers()
-        )
+        newer_from_stack = any(candidate.is_from_stack for candidate in newer)
+        has_stack = newer_from_stack or any(definitions.recorded_numbers())
         if has_stack and stack.owns_settings:
             pending = stack.describe_pending()
             return [f"this deployment leaves out pending settings: {pending}"] if pending else []
@@ -248,8 +248,9 @@ class Revisions:
                 return replace(choice, warnings=(*choice.warnings, warning))
             refusal = (
                 f"{text}. It may not be able to read the current data, because the deployment of "
-                f"{family}:{irreversible_revision} was marked irreversible. Use a newer image. If you have "
-                "already converted the data back, run `quorumshift deploy --image IMAGE` first"
+                f"{family}:{irreversible_revision} was marked irreversible. Use a newer image. "
+                "If you have already converted the data back, run `quorumshift deploy --image "
+                "IMAGE` first"
             )
             return replace(choice, refusals=(*choice.refusals, refusal))
         return choice
@@ -289,7 +290,8 @@ class Revisions:
         if not request.has_image and stack.has_new_image_tag(revision):
             return revision.arn, False
         changed_settings = list_changed_settings(self.definitions, stack.live, revision.arn)
-        return revision.arn if changed_settings else stack.live, True
+        base = revision.arn if changed_settings else stack.live
+        return base, True
 
     def _keep_serving_image(self, choice: Choice) -> Choice:
         """Keep the image that the tasks run now, even if its tag has moved."""
@@ -309,10 +311,10 @@ class Revisions:
         is_rollback = request.as_served or request.task_definition == PREVIOUS
         if digest_of(choice.image):
             self.images.check(choice.image)
+        elif is_rollback:
+            choice = self._use_served_digest(choice)
         else:
-            choice = (
-                self._use_served_digest(choice) if is_rollback else self._use_current_tag(choice)
-            )
+            choice = self._use_current_tag(choice)
         if choice.base == choice.live:
             return choice
         if (is_rollback or request.goes_back) and revision_number(choice.base) in stack.served:
@@ -347,7 +349,8 @@ class Revisions:
         if refusal := self.definitions.why_not_back(choice.base, served_digest):
             return replace(choice, refusals=(refusal,))
         if not self.images.can_look_up(choice.image):
-            self.images.check(image := f"{choice.image}@{served_digest}")
+            image = f"{choice.image}@{served_digest}"
+            self.images.check(image)
             return replace(choice, image=image, needs_copy=True, as_served=True)
         if self._still_points_to(choice.image, served_digest):
             return replace(choice, as_served=choice.base != choice.live)
@@ -385,8 +388,8 @@ class Revisions:
         serving_digest = choice.serving_digest or digest_of(self.definitions.image(choice.live))
         if not serving_digest or not self.images.runs(choice.image, serving_digest):
             warning = (
-                f"{no_digest_text}, so this deployment uses the image that {choice.image} currently "
-                "points to"
+                f"{no_digest_text}, so this deployment uses the image that {choice.image} "
+                "currently points to"
             )
             is_mutable = self.images.can_move(choice.image)
             return replace(choice, warnings=(warning,) if is_mutable else ())

@@ -124,9 +124,9 @@ class StackSettings:
         if revision.number <= number:
             return False
         found_other_tag = False
-        for earlier in (
-            candidate for candidate in self._read_candidates() if candidate.number <= number
-        ):
+        for earlier in self._read_candidates():
+            if earlier.number > number:
+                continue
             if earlier.image == revision.image:
                 return False
             if earlier.is_from_stack:
@@ -145,7 +145,8 @@ class StackSettings:
         number = 0
         for number in self.definitions.recorded_numbers():
             yield number
-        yield from range(number - 1 if number else self.definitions.latest_number(), 0, -1)
+        newest_unrecorded = number - 1 if number else self.definitions.latest_number()
+        yield from range(newest_unrecorded, 0, -1)
 
 
 def list_changed_settings(definitions: TaskDefinitions, before: str, after: str) -> list[str]:

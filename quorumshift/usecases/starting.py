@@ -144,11 +144,9 @@ class Preemptor:
     ) -> Preemption:
         """Stop the other deployment if it's running and can be rolled back, or poll its rollback if
         it has ended."""
-        preemption = (
-            previous
-            if previous.deployment
-            else self._find_blocking_deployment(previous, stop_record)
-        )
+        preemption = previous
+        if not previous.deployment:
+            preemption = self._find_blocking_deployment(previous, stop_record)
         other = preemption.deployment
         if not other:
             return replace(
@@ -199,11 +197,9 @@ class Preemptor:
             or self._is_rollback_pending(latest.id)
             or self.monitor.handovers.state(latest.id).running
         )
-        return (
-            replace(previous, deployment=latest.id, stopped=stopped)
-            if is_still_ending
-            else previous
-        )
+        if not is_still_ending:
+            return previous
+        return replace(previous, deployment=latest.id, stopped=stopped)
 
     def _is_rollback_pending(self, deployment_id: str) -> bool:
         """Whether the deployment failed or was stopped, and its rollback has not started yet.

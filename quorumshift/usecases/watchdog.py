@@ -68,7 +68,8 @@ def build_crash_result(function: str, error: str, message: str, attempts: int | 
     """
     stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
     reason = f"{function} failed without reporting a result ({error}: {message})"
-    if is_transient := error == Transient.__name__:
+    is_transient = error == Transient.__name__
+    if is_transient:
         waited = f"{attempts or 'all'} attempts of {_ATTEMPT_MINUTES} minutes each"
         reason = f"AWS did not respond after {waited}: {without_retry_hint(message)}"
     return HookResult(stage, passed=False, reason=reason.rstrip(": "), could_not_run=is_transient)
@@ -160,14 +161,9 @@ class Watchdog:
         invalid."""
         try:
             execution_input = json.loads(ended.input)
-            return {
-                "request": to_json(
-                    parse_request(
-                        execution_input,
-                        self.settings.deployment_config,
-                        check_strategy=self.check_strategy,
-                    )
-                )
-            }
+            request = parse_request(
+                execution_input, self.settings.deployment_config, check_strategy=self.check_strategy
+            )
+            return {"request": to_json(request)}
         except (ValueError, InvalidRequest):
             return {}

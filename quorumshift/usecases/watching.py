@@ -161,16 +161,11 @@ class DeploymentMonitor:
         except Transient as error:
             fresh = replace(with_elapsed_time, at=self.clock.now(), aws_error=str(error))
         observation = interpret(fresh, previous, self.policy)
-        decision = (
-            observation.assessment.decision
-            if observation.assessment and not observation.aws_error
-            else None
-        )
-        return (
-            self._maintain_locks(observation)
-            if decision is DeploymentDecision.WAIT
-            else observation
-        )
+        if not observation.assessment or observation.aws_error:
+            return observation
+        if observation.assessment.decision is DeploymentDecision.WAIT:
+            return self._maintain_locks(observation)
+        return observation
 
     def _observe_deployment(
         self, deployment: str, previous: DeploymentObservation
@@ -200,7 +195,9 @@ class DeploymentMonitor:
     def _read_hook_results(self, deployment: Deployment) -> tuple[HookResult, ...]:
         """Read the hook results, and wait briefly for the failure that ended the deployment."""
         checks = self.evidence.read(deployment.id)
-        for _ in range(LOG_DELAY_SECONDS if deployment.ended_by is EndedBy.CHECK else 0):
+        if deployment.ended_by is not EndedBy.CHECK:
+            return checks
+        for _ in range(LOG_DELAY_SECONDS):
             if any(check.refused for check in checks):
                 break
             self.clock.sleep(1)
