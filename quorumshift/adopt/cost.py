@@ -6,32 +6,37 @@ from dataclasses import replace
 
 from quorumshift.config import Configuration
 
-_HOURS = 730
+_HOURS_PER_MONTH = 730
 _ZONES = 3
 # Hourly list prices for us-east-1 in 2026, in dollars. The tasks are on-demand x86 Fargate tasks.
-_NAT_GATEWAY = 0.045
-_PUBLIC_ADDRESS = 0.005
-_LOAD_BALANCER = 0.0225
-_VCPU = 0.04048
-_GIB = 0.004445
-_MONITORING = 17
+_NAT_GATEWAY_PRICE = 0.045
+_PUBLIC_IP_PRICE = 0.005
+_LOAD_BALANCER_PRICE = 0.0225
+_VCPU_PRICE = 0.04048
+_GIB_PRICE = 0.004445
+_MONITORING_DOLLARS = 17
 """A monthly allowance for the blue/green pipeline's metrics, alarms, KMS key and logs."""
 
 
 def estimate_costs(configuration: Configuration) -> dict[str, float]:
-    """Return the dollars per month for each part of a service that isn't adopted."""
+    """Return the dollars per month for each resource that the stacks create. Adopted resources
+    already exist, so they add nothing."""
     service, gateways = configuration.service, configuration.environment.gateways(_ZONES)
-    task = (service.cpu * _VCPU + service.memory * _GIB) / 1024
+    task_price = (service.cpu * _VCPU_PRICE + service.memory * _GIB_PRICE) / 1024
     costs = {}
     if not configuration.adopt.vpc:
-        costs["NAT gateways"] = gateways * (_NAT_GATEWAY + _PUBLIC_ADDRESS) * _HOURS
+        costs["NAT gateways"] = (
+            gateways * (_NAT_GATEWAY_PRICE + _PUBLIC_IP_PRICE) * _HOURS_PER_MONTH
+        )
     if not configuration.adopt.service:
-        costs["Fargate tasks"] = service.desired_count * task * _HOURS
+        costs["Fargate tasks"] = service.desired_count * task_price * _HOURS_PER_MONTH
     if configuration.creates_load_balancer:
         addresses = 0 if configuration.load_balancer.internal else _ZONES
-        costs["load balancer"] = (_LOAD_BALANCER + addresses * _PUBLIC_ADDRESS) * _HOURS
+        costs["load balancer"] = (
+            _LOAD_BALANCER_PRICE + addresses * _PUBLIC_IP_PRICE
+        ) * _HOURS_PER_MONTH
     if configuration.layout.has_load_balancer:
-        costs["monitoring"] = _MONITORING
+        costs["monitoring"] = _MONITORING_DOLLARS
     return costs
 
 
@@ -62,4 +67,5 @@ def _format_parts(costs: dict[str, float]) -> str:
 
 
 def _format_total(costs: dict[str, float]) -> str:
+    """Format the total, rounded to the nearest ten dollars."""
     return f"${round(sum(costs.values()), -1):.0f}"

@@ -1,7 +1,8 @@
-"""Finds the presets: a file for each declared server, which ``init`` copies.
+"""Reads the presets: one TOML file for each declared server, which ``init`` copies into its draft.
 
-Its first line lists the signs by which ``recognition`` knows the server. ``NAME`` stands for
-``service.name``. It may have a section for nodes with volumes, and one for nodes without.
+A preset's first line, ``# images: …; variables: …``, lists the signs by which ``recognition``
+identifies the server. In the rest, ``NAME`` stands for ``service.name``. A preset may have
+alternative sections for nodes with and without persistent volumes.
 """
 
 from __future__ import annotations
@@ -14,11 +15,12 @@ from quorumshift import registry
 UNTESTED = "NOT TESTED"
 """Begins a comment in a preset that has never run against its server."""
 OTHER = "other"
-_SECTIONS = re.compile(
+"""The generic preset, for a server that wasn't recognised."""
+_STORAGE_SECTIONS = re.compile(
     r"# With volumes:\n(.*)# On disks that end with their tasks:\n(.*)# In both cases:\n", re.S
 )
 _FOLDER = Path(__file__).parents[2].joinpath(*registry.SERVERS[registry.ANY_SERVER].split("."))
-_FILE = """\
+_FILE_TEMPLATE = """\
 # Guards a running cluster with one ECS service for each node.
 # TO DO: fill in your services, network and container, or use `quorumshift init --from-service`.
 format = 3
@@ -51,46 +53,55 @@ roll_back_others = true # roll back a bad version even if another tool deployed 
 
 
 def names() -> tuple[str, ...]:
-    """Return the names of all presets."""
     return tuple(sorted(file.stem for file in (_FOLDER / "presets").glob("*.toml")))
 
 
 def signs(server: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the names of a server's images and programs, and how its own variables begin."""
-    images, variables = (part.partition(":")[2].split() for part in _read(server)[0].split(";"))
+    """Return the names of a server's images and programs, and the prefixes of its environment
+    variables."""
+    images, variables = (
+        part.partition(":")[2].split() for part in _read_preset(server)[0].split(";")
+    )
     return tuple(images), tuple(variables)
 
 
 def text(server: str, name: str, *, empty_disks: bool = False) -> str:
-    """Return a preset's tables, for the service ``name``."""
-    chosen = _SECTIONS.sub(lambda found: found[1 + empty_disks], _read(server)[2])
-    return re.sub(r"\bNAME\b", name, chosen)
+    """Return a preset's TOML tables for the service ``name``. ``empty_disks`` selects the section
+    for nodes without persistent volumes."""
+    tables = _STORAGE_SECTIONS.sub(lambda match: match[1 + empty_disks], _read_preset(server)[2])
+    return re.sub(r"\bNAME\b", name, tables)
 
 
-def for_unknown(name: str, port: int, peer_port: int, ready: str) -> str:
-    """Return the preset ``other`` with these ports and this line, as far as they are known."""
-    found = text(OTHER, name)
+def for_unknown(name: str, port: int, peer_port: int, ready_line: str) -> str:
+    """Return the generic preset with these ports and this readiness check. If ``port`` is 0 or
+    ``ready_line`` is empty, the preset's examples stay in their place."""
+    tables = text(OTHER, name)
     if port:
-        found = found.replace("port = 8080 #", f"port = {port} #")
-        found = found.replace("peer_port = 8081 #", f"peer_port = {peer_port} #")
-    return found.replace('ready = "/ready"', ready, 1) if ready else found
+        tables = tables.replace("port = 8080 #", f"port = {port} #")
+        tables = tables.replace("peer_port = 8081 #", f"peer_port = {peer_port} #")
+    return tables.replace('ready = "/ready"', ready_line, 1) if ready_line else tables
 
 
 def whole_file(server: str, name: str) -> str:
-    """Return a configuration around a preset, with examples for what is in the account."""
-    return _FILE.format(name=name, server=server, preset=text(server, name))
+    """Return a complete ``quorumshift.toml`` for a preset, with placeholders for the AWS
+    resources."""
+    return _FILE_TEMPLATE.format(name=name, server=server, preset=text(server, name))
 
 
 def caveats(server: str) -> tuple[str, ...]:
-    """Return what the operator must know of a preset."""
-    if server not in names() or UNTESTED not in (preset := _read(server)[2]):
+    """Return a warning if the preset has never been tested against a real server. `quorumshift raft
+    check` is suggested only if the preset has an HTTP ``ready`` check."""
+    if server not in names() or UNTESTED not in (preset := _read_preset(server)[2]):
         return ()
-    how = "with `quorumshift raft check` and in staging" if "\nready =" in preset else "in staging"
+    test_advice = (
+        "with `quorumshift raft check` and in staging" if "\nready =" in preset else "in staging"
+    )
     return (
         f"raft.declared: the {server} preset is experimental, and has not been tested against a "
-        f"real server. Try it {how} first",
+        f"real server. Try it {test_advice} first",
     )
 
 
-def _read(server: str) -> tuple[str, str, str]:
+def _read_preset(server: str) -> tuple[str, str, str]:
+    """Return a preset's first line, the newline, and the rest of the file."""
     return (_FOLDER / "presets" / f"{server}.toml").read_text(encoding="utf-8").partition("\n")

@@ -1,4 +1,9 @@
-"""Recognises a server by its container. Teams build their own images, so a name is one sign."""
+"""Identifies the server that a container runs.
+
+Teams build their own images, so the image name is only one *sign*, alongside the command, the
+environment variables and the ports. Each sign has a weight, and the server with the highest total
+wins.
+"""
 
 from __future__ import annotations
 
@@ -15,32 +20,30 @@ from quorumshift.config.schema import rooms
 from quorumshift.doctor.service import mapped_ports
 from quorumshift.domain.request.images import EcrRegistry, private_registry
 
-_SIDECAR = re.compile(
+_SIDECAR_WORDS = re.compile(
     r"nginx|envoy|haproxy|traefik|caddy|httpd|proxy|fluent|firelens|log.?router|datadog|newrelic"
     r"|xray|otel|collector|cloudwatch|sidecar",
     re.I,
 )
 """Words in a container's or image's name that mark the container as a sidecar."""
 _COMMON_PORTS = frozenset({5432, 8080, 8081, 9000})
-"""Too many servers use them."""
-_SURE = 2
-"""The weight of signs that needs no confirmation. One port weighs 1."""
+"""Ports that too many servers use to identify one."""
+_MIN_SURE_WEIGHT = 2
+"""The total weight from which the operator needn't confirm the server. A single port weighs 1."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunningContainer:
-    """A container of the revision that serves.
+    """A container in the revision that the service runs.
 
-    ``name``: the container's.
-    ``port``: the port on which it gets the load balancer's requests; 0: it gets none.
-    ``image``: its image.
-    ``ports``: all ports that it maps.
-    ``environment``: its plain variables.
-    ``secrets``: variable → name, ARN, or ARN and key as ECS writes them.
-    ``stop_seconds``: from SIGTERM to SIGKILL; 0: not set.
-    ``optional``: the task goes on when it exits.
-    ``command``: its entry point and its command.
-    ``health_command``: that of its health check; empty: it has none.
+    ``port``: the port that receives the load balancer's requests, or 0 if none does.
+    ``ports``: all mapped ports.
+    ``environment``: the plain-text variables.
+    ``secrets``: each secret variable's ``valueFrom``: a name, an ARN, or an ARN with a JSON key.
+    ``stop_seconds``: the time between SIGTERM and SIGKILL, or 0 if it isn't set.
+    ``optional``: the container isn't essential, so the task continues if it exits.
+    ``command``: the entry point followed by the command.
+    ``health_command``: the health check's command, if there is one.
     """
 
     name: str
@@ -61,7 +64,7 @@ class RunningContainer:
 
     @property
     def image_name(self) -> str:
-        """The last part of its image's name."""
+        """The image's name without its registry, path, tag or digest."""
         return re.split("[:@]", self.image.rpartition("/")[2])[0]
 
     @property
@@ -71,93 +74,117 @@ class RunningContainer:
 
     @property
     def is_agent(self) -> bool:
-        """Whether it is named like a proxy or an agent, whose health is not the server's."""
-        return bool(_SIDECAR.search(f"{self.name} {self.image.split('/')[-1]}"))
+        """Whether the container or its image is named like a proxy or an agent, whose health says
+        nothing about the server."""
+        return bool(_SIDECAR_WORDS.search(f"{self.name} {self.image.split('/')[-1]}"))
 
 
-def container_of(found: Mapping[str, Any], port: int = 0) -> RunningContainer:
-    """Parse a container definition. ``port``: where it gets the load balancer's requests."""
+def container_of(definition: Mapping[str, Any], port: int = 0) -> RunningContainer:
+    """Parse an ECS container definition. ``port`` is the port that receives the load balancer's
+    requests."""
     return RunningContainer(
-        name=str(found["name"]),
+        name=str(definition["name"]),
         port=port,
-        image=str(found.get("image") or ""),
-        ports=tuple(sorted(mapped_ports(found))),
-        environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
-        secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
-        stop_seconds=int(found.get("stopTimeout") or 0),
-        optional=found.get("essential") is False,
-        command=" ".join((*(found.get("entryPoint") or ()), *(found.get("command") or ()))),
-        health_command=" ".join((found.get("healthCheck") or {}).get("command") or ()),
+        image=str(definition.get("image") or ""),
+        ports=tuple(sorted(mapped_ports(definition))),
+        environment={
+            variable["name"]: variable.get("value", "")
+            for variable in definition.get("environment") or ()
+        },
+        secrets={secret["name"]: secret["valueFrom"] for secret in definition.get("secrets") or ()},
+        stop_seconds=int(definition.get("stopTimeout") or 0),
+        optional=definition.get("essential") is False,
+        command=" ".join(
+            (*(definition.get("entryPoint") or ()), *(definition.get("command") or ()))
+        ),
+        health_command=" ".join((definition.get("healthCheck") or {}).get("command") or ()),
     )
 
 
 class Recognised(NamedTuple):
-    """``server``: a server kind or a preset; empty: none. ``weight``: of the signs for it."""
+    """The best-matching server kind or preset, and the total weight of its signs. ``server`` is
+    empty if nothing matched."""
 
     server: str = ""
     weight: int = 0
 
     @property
     def is_sure(self) -> bool:
-        """Whether more than one port speaks for it."""
-        return self.weight >= _SURE
+        """Whether the evidence is stronger than a single matching port."""
+        return self.weight >= _MIN_SURE_WEIGHT
 
 
-class _Signs(NamedTuple):
+class _ServerSigns(NamedTuple):
+    """What identifies one server: its image and program names, its variable prefixes and its
+    default ports."""
+
     server: str
     programs: tuple[str, ...]
     variables: tuple[str, ...]
     port: int | None
     peer_port: int | None
 
-    def weight(self, one: RunningContainer) -> int:
-        """A part of an image's name counts only beside a port: a client's has it too."""
-        run = re.findall(r"(?:^|-c |[;&] )(?:exec )?(?:\S*/)?([\w-]+)(?:\.sh)?(?= |$)", one.command)
-        ports = {self.port, self.peer_port} & {*one.ports}
-        telling = ports - _COMMON_PORTS
-        in_name = any(word in self.programs for word in re.split("[-_.]", one.image_name))
+    def weight(self, container: RunningContainer) -> int:
+        """Return the total weight of this server's signs in a container, or 0 if there are none.
+
+        A partial match of the image name counts only together with a port, because a client's image
+        may contain the server's name too.
+        """
+        # The first word of each shell command, without its directory or ".sh".
+        executables = re.findall(
+            r"(?:^|-c |[;&] )(?:exec )?(?:\S*/)?([\w-]+)(?:\.sh)?(?= |$)", container.command
+        )
+        ports = {self.port, self.peer_port} & {*container.ports}
+        distinctive_ports = ports - _COMMON_PORTS
+        is_in_image_name = any(
+            word in self.programs for word in re.split("[-_.]", container.image_name)
+        )
         has_variable = any(
-            key.startswith(self.variables) for key in (*one.environment, *one.secrets)
+            key.startswith(self.variables) for key in (*container.environment, *container.secrets)
         )
         return (
-            6 * (one.image_name in self.programs)
-            + 4 * any(program in self.programs for program in run)
+            6 * (container.image_name in self.programs)
+            + 4 * any(program in self.programs for program in executables)
             + 3 * has_variable
-            + 2 * (in_name and bool(ports))
-            + (len(ports) if self.port in telling or len(ports) > 1 else 0)
+            + 2 * (is_in_image_name and bool(ports))
+            + (len(ports) if self.port in distinctive_ports or len(ports) > 1 else 0)
         )
 
 
 def recognise(containers: Iterable[RunningContainer], *, declared: bool) -> Recognised:
     """Return the server that a task most likely runs. A sidecar counts only if no other container
-    has a sign. ``declared``: the presets count too."""
+    matches any server."""
     found = [
         (not one.is_sidecar, Recognised(signs.server, weight))
         for one in containers
-        for signs in (*_of_kinds(), *(_of_presets() if declared else ()))
+        for signs in (*_list_built_in_signs(), *(_list_preset_signs() if declared else ()))
         if (weight := signs.weight(one))
     ]
     return max(found, key=lambda one: (one[0], one[1].weight), default=(0, Recognised()))[1]
 
 
 @functools.cache
-def _of_kinds() -> tuple[_Signs, ...]:
-    def each() -> Iterator[_Signs]:
-        for name, own in rooms("raft").items():
-            kind, usual = registry.server_kind(name), own.defaults
-            ports = (usual.get("raft.port"), usual.get("raft.peer_port"))
+def _list_built_in_signs() -> tuple[_ServerSigns, ...]:
+    """Return the signs of each built-in server kind that has no preset."""
+
+    def each() -> Iterator[_ServerSigns]:
+        for name, extension in rooms("raft").items():
+            kind, defaults = registry.server_kind(name), extension.defaults
+            ports = (defaults.get("raft.port"), defaults.get("raft.peer_port"))
             if name not in presets.names():  # otherwise the preset lists the signs
-                yield _Signs(name, kind.images, kind.variables, *ports)
+                yield _ServerSigns(name, kind.images, kind.variables, *ports)
 
     return tuple(each())
 
 
 @functools.cache
-def _of_presets() -> tuple[_Signs, ...]:
-    def each() -> Iterator[_Signs]:
+def _list_preset_signs() -> tuple[_ServerSigns, ...]:
+    """Return the signs of each preset except the generic one."""
+
+    def each() -> Iterator[_ServerSigns]:
         for name in presets.names():
             raft = tomllib.loads(presets.text(name, name))["raft"]
             if name != presets.OTHER:
-                yield _Signs(name, *presets.signs(name), raft["port"], raft["peer_port"])
+                yield _ServerSigns(name, *presets.signs(name), raft["port"], raft["peer_port"])
 
     return tuple(each())

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 
 from quorumshift.config.service import Environment
 
-_TAGS = ("environment", "env", "stage")
+_ENVIRONMENT_TAG_KEYS = ("environment", "env", "stage")
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9]([\w .-]*[A-Za-z0-9])?", re.ASCII)
-_TABLES = """
+_TABLES_TEMPLATE = """
 # All installed resources are tagged with this name. Deletion protection is on,
 # unless you use a non-production name such as staging, dev or test.
 [environment]
@@ -23,17 +23,22 @@ name = "{name}" # {remark}
 
 
 def with_team_tables(draft: str, tags: Mapping[str, str] | None = None, cluster: str = "") -> str:
-    """Put both tables at the top of a draft. ``tags``, ``cluster``: of the running service."""
-    name, remark = _environment(tags or {}, cluster)
-    tables = _TABLES.format(name=name, remark=remark)
+    """Insert ``[environment]`` and ``[notifications]`` before a draft's ``[service]`` table. The
+    running service's tags and cluster name, if any, suggest the environment's name."""
+    name, remark = _guess_environment(tags or {}, cluster)
+    tables = _TABLES_TEMPLATE.format(name=name, remark=remark)
     return draft.replace("\n[service]\n", f"{tables}\n[service]\n", 1)
 
 
-def _environment(tags: Mapping[str, str], cluster: str) -> tuple[str, str]:
-    """Return the name of the environment, and where it comes from."""
-    for wanted in _TAGS:
+def _guess_environment(tags: Mapping[str, str], cluster: str) -> tuple[str, str]:
+    """Return the environment's name, and a remark for the draft that explains the choice.
+
+    A tag comes first, then a non-production word in the cluster's name, and then the default.
+    ``is_kept`` is true for any name that is treated as production.
+    """
+    for tag_key in _ENVIRONMENT_TAG_KEYS:
         for key, value in tags.items():
-            if key.lower() == wanted and _PLAIN_NAME.fullmatch(value):
+            if key.lower() == tag_key and _PLAIN_NAME.fullmatch(value):
                 return value, f"from the ECS service's {key} tag"
     if not Environment(cluster).is_kept:
         words = re.findall(r"[a-z]+", cluster.lower())

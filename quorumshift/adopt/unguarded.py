@@ -1,4 +1,5 @@
-"""Finds the services of a region that look like a cluster, and that no guard has."""
+"""Finds the ECS services in a region that appear to run a known clustered server, but have no
+guard."""
 
 from __future__ import annotations
 
@@ -14,11 +15,16 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.overview import Unguarded
 
 Json = Mapping[str, Any]
-_FEWEST_NODES = 3
+_MIN_NODES = 3
 
 
 def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded]:
-    """Return them in the order of their names. Only services with rolling deployments count."""
+    """Return the unguarded clusters of at least three nodes, sorted by ECS cluster and service
+    names.
+
+    Only services with rolling deployments count. A service with several tasks is a cluster of its
+    own. Single-task services are grouped if they run the same server in the same ECS cluster.
+    """
 
     def named(cluster: str) -> list[tuple[str, list[str]]]:
         arns = paginate(ecs.list_services, "serviceArns", cluster=cluster, maxResults=100)
@@ -29,7 +35,7 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
 
     def described(which: tuple[str, list[str]]) -> list[tuple[str, Json]]:
         found = ecs.describe_services(cluster=which[0], services=which[1])["services"]
-        return [(which[0], one) for one in found if _may_be_nodes(one)]
+        return [(which[0], one) for one in found if _is_active_rolling_service(one)]
 
     def server(revision: str) -> str:
         return _server(ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])
@@ -48,17 +54,19 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
     found = (
         Unguarded(cluster, tuple(sorted(its)), kind, sum(its.values()))
         for (cluster, kind, _), its in together.items()
-        if kind and sum(its.values()) >= _FEWEST_NODES
+        if kind and sum(its.values()) >= _MIN_NODES
     )
     return sorted(found, key=lambda one: (one.cluster, one.services))
 
 
-def _may_be_nodes(service: Json) -> bool:
+def _is_active_rolling_service(service: Json) -> bool:
     controller = (service.get("deploymentController") or {}).get("type") or "ECS"
     strategy = (service.get("deploymentConfiguration") or {}).get("strategy") or "ROLLING"
     return (controller, strategy) == ("ECS", "ROLLING") and service["desiredCount"] > 0
 
 
 def _server(definition: Json) -> str:
+    """Return the server kind or preset that a task definition runs, or an empty string if none is
+    recognised."""
     containers = map(container_of, definition.get("containerDefinitions") or ())
     return recognise(containers, declared=True).server

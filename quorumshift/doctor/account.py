@@ -1,4 +1,8 @@
-"""Checks the configuration file, the account's one-time setup, its secrets and its quotas."""
+"""Checks the configuration file, the account's one-time setup, its secrets and its quotas.
+
+``expected.in_place`` means that quorumshift only guards the service, which its owner deploys.
+``expected.per_node`` means that each node has its own ECS service.
+"""
 
 from __future__ import annotations
 
@@ -22,16 +26,16 @@ from quorumshift.domain.request.safeguards import UPDATE_STACKS
 BOOTSTRAP = "/cdk-bootstrap/hnb659fds/version"
 """The parameter with the version of the CDK's bootstrap stack (AWS CDK,
 ``DefaultStackSynthesizer``)."""
-_GITHUB = "oidc-provider/token.actions.githubusercontent.com"
-_QUOTAS = {"FARGATE": "L-3032A538", "FARGATE_SPOT": "L-36FBB829"}
-"""vCPUs that may run at once (Amazon ECS Developer Guide, "AWS Fargate service quotas")."""
+_GITHUB_PROVIDER_SUFFIX = "oidc-provider/token.actions.githubusercontent.com"
+_VCPU_QUOTA_CODES = {"FARGATE": "L-3032A538", "FARGATE_SPOT": "L-36FBB829"}
+"""The quota that limits each capacity provider's running vCPUs (Amazon ECS Developer Guide, "AWS
+Fargate service quotas")."""
 LEAST_BOOTSTRAP = 6
 """The version that the CDK's stack synthesizer needs (AWS CDK, ``DefaultStackSynthesizer``)."""
 LEAST_UNRESERVED = 100
 """Concurrent executions that nobody may reserve (AWS Lambda Developer Guide, "Configuring reserved
 concurrency for a function")."""
 UNITS = 1024
-"""The units of ``cpu`` in one vCPU."""
 
 
 @query("ssm:GetParameter", absent=["ParameterNotFound"])
@@ -45,8 +49,15 @@ def read_github(aws: Aws) -> str | None:
     """Read the ARN of GitHub's identity provider, if the configuration needs it."""
     if not aws.expected.configuration.github.repository:
         return None
-    found = aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]
-    return next((str(one["Arn"]) for one in found if one["Arn"].endswith(_GITHUB)), None)
+    providers = aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]
+    return next(
+        (
+            str(provider["Arn"])
+            for provider in providers
+            if provider["Arn"].endswith(_GITHUB_PROVIDER_SUFFIX)
+        ),
+        None,
+    )
 
 
 @query_each("secretsmanager:DescribeSecret")
@@ -55,10 +66,13 @@ def read_secrets(aws: Aws) -> Mapping[str, QueryResult[bool]]:
     return aws.each(is_usable, (*aws.expected.generated_secrets, *aws.expected.given_secrets))
 
 
-def is_usable(aws: Aws, secret: str) -> QueryResult[bool]:
-    """Read whether one secret, given by name or ARN, is usable."""
+def is_usable(aws: Aws, secret_id: str) -> QueryResult[bool]:
+    """Look up a secret by name or ARN. The value is false if the secret is scheduled for
+    deletion."""
     return look_up(
-        lambda: aws("secretsmanager").describe_secret(SecretId=secret).get("DeletedDate") is None,
+        lambda: (
+            aws("secretsmanager").describe_secret(SecretId=secret_id).get("DeletedDate") is None
+        ),
         "ResourceNotFoundException",
     )
 
@@ -67,13 +81,13 @@ def is_usable(aws: Aws, secret: str) -> QueryResult[bool]:
 def read_quota(aws: Aws) -> Mapping[str, QueryResult[float]]:
     """Read how many vCPUs may run at once on each capacity provider of the service."""
     weights = aws.expected.service.capacity_providers
-    return aws.each(_quota, (name for name in sorted(weights) if weights[name]))
+    return aws.each(_fetch_vcpu_quota, (name for name in sorted(weights) if weights[name]))
 
 
-def _quota(aws: Aws, provider: str) -> QueryResult[float]:
-    which = {"ServiceCode": "fargate", "QuotaCode": _QUOTAS[provider]}
+def _fetch_vcpu_quota(aws: Aws, provider: str) -> QueryResult[float]:
+    request = {"ServiceCode": "fargate", "QuotaCode": _VCPU_QUOTA_CODES[provider]}
     return look_up(
-        lambda: float(aws("service-quotas").get_service_quota(**which)["Quota"]["Value"]),
+        lambda: float(aws("service-quotas").get_service_quota(**request)["Quota"]["Value"]),
         "NoSuchResourceException",
     )
 
@@ -91,7 +105,8 @@ def read_unreserved(aws: Aws) -> int | None:
 def check_configuration(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Report the configuration file, which was validated before the doctor began."""
+    """Report the configuration file and the resources it adopts, and check that the deployed stacks
+    match it. The file itself was validated when it was loaded."""
     checks.ok("file", expected.file)
     if adopted := expected.adopt.looked_for:
         checks.ok("[adopt]", f"{join_sorted(adopted)}: checked below")
@@ -115,41 +130,47 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     checks.ok("region", identity.region)
     fix = f"npx aws-cdk bootstrap aws://{identity.account}/{identity.region}"
     missing = "this account and region are not bootstrapped"
-    tool = expected.engine.without_cdk
-    optional = f"no CDK bootstrap stack was found. `cdk deploy` needs one, but {tool}"
-    version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix, optional)
+    other_tools_note = expected.engine.without_cdk
+    skip_reason = (
+        f"no CDK bootstrap stack was found. `cdk deploy` needs one, but {other_tools_note}"
+    )
+    version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix, skip_reason)
     if version is not None:
-        enough = version.isdigit() and int(version) >= LEAST_BOOTSTRAP
-        checks.require(enough, "CDK bootstrap", f"version {version}", fix)
-    if github := expected.configuration.github.repository:
+        is_recent_enough = version.isdigit() and int(version) >= LEAST_BOOTSTRAP
+        checks.require(is_recent_enough, "CDK bootstrap", f"version {version}", fix)
+    if repository := expected.configuration.github.repository:
         name = "GitHub's identity provider"
         fix = (
             "aws iam create-open-id-connect-provider --url "
             "https://token.actions.githubusercontent.com --client-id-list sts.amazonaws.com"
         )
         if checks.value(facts[read_github], name, "not registered with IAM", fix) is not None:
-            checks.ok(name, f"registered, so workflows in {github} can deploy")
+            checks.ok(name, f"registered, so workflows in {repository} can deploy")
 
 
 @check("secrets")
 def check_secrets(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check that each secret exists."""
+    """Check that each secret exists and isn't scheduled for deletion.
+
+    The operator must create the secrets that the stacks don't generate. A generated secret may be
+    missing until the stack is created or updated.
+    """
     for name, fact in facts[read_secrets].items():
         label = name.rpartition(":secret:")[2]
-        generated = name in expected.generated_secrets
-        if fact.absent and not generated:
+        is_generated = name in expected.generated_secrets
+        if fact.absent and not is_generated:
             fix = (
                 "save the secret's JSON value as secret.json and create the secret, or correct "
                 "its name in the configuration file"
             )
             checks.fail(label, "secret not found", fix, secret(label))
             continue
-        not_yet = (
+        pending_reason = (
             pending.service if name in expected.before_update.generated_secrets else NOT_CREATED
         )
-        usable = checks.value(fact, label, "secret not found", checks.redeploy, not_yet)
+        usable = checks.value(fact, label, "secret not found", checks.redeploy, pending_reason)
         if usable is not None:
             checks.require(
                 usable,
@@ -165,15 +186,20 @@ def check_secrets(
 
 @check("limits")
 def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check that the quotas allow twice as many tasks, as a deployment needs. Other services of the
-    account are not counted, so an OK does not promise that there is room for them too."""
+    """Check the Fargate vCPU quotas and Lambda's concurrency limit.
+
+    A deployment needs room for twice the usual number of tasks. The account's other services aren't
+    counted, so an OK doesn't guarantee enough room for them too.
+    """
     service = facts[read_service].value
     desired = expected.service.desired_count
     if service and not expected.per_node:
         desired = service.desired
-    need = 2 * desired * expected.service.cpu / UNITS
-    on_instances = expected.in_place and service and not service.providers.keys() & _QUOTAS.keys()
-    for provider, fact in () if on_instances else facts[read_quota].items():
+    needed_vcpus = 2 * desired * expected.service.cpu / UNITS
+    runs_on_ec2 = (
+        expected.in_place and service and not service.providers.keys() & _VCPU_QUOTA_CODES.keys()
+    )
+    for provider, fact in () if runs_on_ec2 else facts[read_quota].items():
         name = f"vCPUs of {provider}"
         if fact.value is None:
             checks.skip(
@@ -181,37 +207,42 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             )
         else:
             checks.advise(
-                fact.value >= need,
+                fact.value >= needed_vcpus,
                 name,
-                f"the quota is {fact.value:g} vCPUs, and deploying this service needs {need:g}",
+                f"the quota is {fact.value:g} vCPUs, and deploying this service needs {needed_vcpus:g}",
                 "request a higher quota in Service Quotas (AWS Fargate, vCPU resource count)",
                 lenient=expected.in_place,
             )
-    _concurrency(checks, expected, facts)
+    _check_concurrency(checks, expected, facts)
 
 
-def _concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
+def _check_concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """Check that the account keeps Lambda's minimum of unreserved concurrency once our functions
+    have reserved theirs. If the functions exist, their share is already deducted."""
     name, unreserved = "concurrent executions", facts[read_unreserved]
     if not expected.reserved and expected.configuration.functions.reserve:
         checks.not_applicable("no Lambda function uses reserved concurrency", name)
     elif not expected.reserved:
-        shared = (
+        consequence = (
             "the Lambda functions share the account's concurrency limit and two recoveries can "
             "run at once"
         )
-        checks.skip(f"functions.reserve is false, so {shared}", name)
+        checks.skip(f"functions.reserve is false, so {consequence}", name)
     elif unreserved.value is None:
         checks.skip(
             unreserved.unknown or "Lambda did not report the account's concurrency limit", name
         )
     else:
-        have = any(facts[read_functions][one].value for one in expected.hooks or expected.functions)
-        left = unreserved.value - (0 if have else expected.reserved)
+        already_reserved = any(
+            facts[read_functions][function].value
+            for function in expected.hooks or expected.functions
+        )
+        remaining = unreserved.value - (0 if already_reserved else expected.reserved)
         checks.require(
-            left >= LEAST_UNRESERVED,
+            remaining >= LEAST_UNRESERVED,
             name,
             f"the account has {unreserved.value:,} unreserved, and the Lambda functions "
-            f"{'have reserved' if have else 'will reserve'} {expected.reserved}",
+            f"{'have reserved' if already_reserved else 'will reserve'} {expected.reserved}",
             "request a higher quota in Service Quotas (AWS Lambda, concurrent executions), or "
             f"set functions.reserve = false. Lambda requires at least {LEAST_UNRESERVED} to stay "
             "unreserved",

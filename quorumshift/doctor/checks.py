@@ -1,4 +1,9 @@
-"""Defines a check, its result, and the facts that it judges."""
+"""Defines the ``@check`` decorator, the results of queries and checks, and the checklist that
+collects them.
+
+A *query* reads something from AWS, and its result is called a *fact*. A *check* evaluates facts,
+and reports OK, FAIL or SKIP. A warning is a SKIP whose text starts with ``WARNING``.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +18,11 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Paste = tuple[tuple[str, ...], tuple[str, ...]]
-"""A fix as commands, and as lines of Terraform."""
+"""A fix that the operator can paste, as (shell commands, lines of Terraform)."""
 
 NOT_YET = "not provisioned yet: run `quorumshift install` or `cdk deploy`"
 WARNING = "WARNING: "
-"""Begins a SKIP that the operator must check instead."""
+"""The prefix that marks a SKIP as a warning, which the operator should look into."""
 REDEPLOY = "update the stacks with `quorumshift install` or `cdk deploy`"
 REDEPLOY_OWN_APP = "redeploy the stack with `cdk deploy`"
 
@@ -27,7 +32,7 @@ NOT_CREATED = "not created yet: the next stack update adds the missing resources
 DEFERRED = (NOT_YET, NOT_INSTALLED, NOT_CREATED)
 """The reasons for a SKIP that only waits for a stack to be created or updated."""
 NOT_APPLICABLE = "not applicable: "
-"""Begins a SKIP that has nothing to check in this configuration."""
+"""The prefix that marks a SKIP as having nothing to check in this configuration."""
 
 
 class CheckState(StrEnum):
@@ -49,10 +54,10 @@ class Check:
 
     ``name``: what was checked.
     ``state``: the result.
-    ``seen``: what was found; for a SKIP, why it was not checked.
-    ``fix``: what to do; only for a FAIL.
-    ``commands``: lines for a shell that do it, if that is all it takes.
-    ``terraform``: the same for Terraform's code, which would otherwise undo it.
+    ``seen``: what the check found, or why it was skipped.
+    ``fix``: how to fix the problem. Only a FAIL has a fix.
+    ``commands``: shell commands that apply the fix, if nothing else is needed.
+    ``terraform``: the same fix as Terraform code, since Terraform would undo the commands.
     ``containers``: container definitions to add to the task definition, each as JSON.
     ``configuration``: lines to paste into ``quorumshift.toml``.
     """
@@ -69,17 +74,18 @@ class Check:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """The checks of one subject."""
+    """The results that the report lists under one heading, such as ``network``."""
 
     name: str
     checks: tuple[Check, ...]
 
     @property
     def state(self) -> CheckState:
-        """FAIL if one check is FAIL, else OK if one is OK, else SKIP."""
+        """FAIL if any check failed, otherwise OK if any check passed, otherwise SKIP."""
         states = {check.state for check in self.checks}
         return next(
-            (one for one in (CheckState.FAIL, CheckState.OK) if one in states), CheckState.SKIP
+            (state for state in (CheckState.FAIL, CheckState.OK) if state in states),
+            CheckState.SKIP,
         )
 
 
@@ -89,8 +95,11 @@ class Unknown(Exception):
 
 @dataclass(frozen=True, slots=True)
 class QueryResult(Generic[T]):
-    """The answer to one query: a ``value``; no value, because the resource does not exist; or
-    ``unknown``, which says why there is no answer."""
+    """The result of one query.
+
+    ``value``: what was read, or ``None`` if the resource doesn't exist or the query failed.
+    ``unknown``: why the query failed, or an empty string if it didn't.
+    """
 
     value: T | None = None
     unknown: str = ""
@@ -108,7 +117,8 @@ class QueryResult(Generic[T]):
         return self.value
 
     def unwrap(self) -> T | None:
-        """Return the value, or ``None`` if it is absent. Raises :class:`Unknown`."""
+        """Return the value, or ``None`` if the resource doesn't exist. Raises :class:`Unknown` if
+        the query failed."""
         if self.unknown:
             raise Unknown(self.unknown)
         return self.value
@@ -116,83 +126,102 @@ class QueryResult(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class PendingStacks:
-    """Explains why the resources of each stack need not exist yet. A reason is empty once one
-    resource of its stack exists, because then all of them must."""
+    """Records which CloudFormation stacks haven't been created, so that checks skip their resources
+    instead of failing.
+
+    ``service`` and ``deployment`` hold the reason to skip each stack's resources. A reason is empty
+    once any resource of that stack exists, because then all of them must.
+    """
 
     service: str
     deployment: str
     upgrades: bool = False
-    """``install`` is replacing another release, which may have other functions and machines."""
+    """Whether ``install`` is replacing another release, whose Lambda functions and state machines
+    may differ."""
 
 
 class Checklist:
-    """Collects the checks of one group. ``redeploy``: the advice for updating the stack."""
+    """Collects the results of one group's checks.
+
+    A result has the check's ``name``, a ``finding`` that describes what was observed, and possibly
+    a ``fix``. ``redeploy`` is the advice on how to update the stack, for use in fixes.
+    """
 
     def __init__(self, group: str, redeploy: str = REDEPLOY) -> None:
         self.redeploy = redeploy
         self._group = group
         self._checks: list[Check] = []
 
-    def ok(self, name: str, seen: str) -> None:
-        """Add an OK."""
-        self._checks.append(Check(name, CheckState.OK, seen))
+    def ok(self, name: str, finding: str) -> None:
+        self._checks.append(Check(name, CheckState.OK, finding))
 
     def fail(
         self,
         name: str,
-        seen: str,
+        finding: str,
         fix: str,
-        paste: Paste = ((), ()),
+        snippet: Paste = ((), ()),
         configuration: tuple[str, ...] = (),
     ) -> None:
-        """Add a FAIL."""
+        """Add a FAIL. ``configuration`` holds lines to paste into ``quorumshift.toml``."""
         self._checks.append(
-            Check(name, CheckState.FAIL, seen, fix, *paste, configuration=configuration)
+            Check(name, CheckState.FAIL, finding, fix, *snippet, configuration=configuration)
         )
 
-    def skip(self, why: str, *names: str) -> None:
+    def skip(self, reason: str, *names: str) -> None:
         """Add a SKIP for each of these names."""
-        self._checks += [Check(name, CheckState.SKIP, why) for name in names]
+        self._checks += [Check(name, CheckState.SKIP, reason) for name in names]
 
-    def not_applicable(self, why: str, *names: str) -> None:
-        """Add SKIPs that the default report only counts."""
-        self.skip(NOT_APPLICABLE + why, *names)
+    def not_applicable(self, reason: str, *names: str) -> None:
+        """Skip checks that don't apply to this configuration. The default report counts them
+        without listing them."""
+        self.skip(NOT_APPLICABLE + reason, *names)
 
-    def warn(self, name: str, seen: str, fix: str, containers: tuple[str, ...] = ()) -> None:
-        """Add a SKIP that the operator should read: it may be wrong, or it is only advice."""
-        text = f"{WARNING}{seen}; {fix}"
+    def warn(self, name: str, finding: str, fix: str, containers: tuple[str, ...] = ()) -> None:
+        """Add a warning, for a finding that is uncertain or only advisory. ``containers`` holds
+        container definitions to paste, as JSON."""
+        text = f"{WARNING}{finding}; {fix}"
         self._checks.append(Check(name, CheckState.SKIP, text, containers=containers))
 
-    def require(self, holds: bool, name: str, seen: str, fix: str) -> None:
-        """Add an OK if ``holds``, else a FAIL."""
+    def require(self, holds: bool, name: str, finding: str, fix: str) -> None:
+        """Add an OK if ``passed``, and a FAIL otherwise."""
         if holds:
-            self.ok(name, seen)
+            self.ok(name, finding)
         else:
-            self.fail(name, seen, fix)
+            self.fail(name, finding, fix)
 
-    def advise(self, holds: bool, name: str, seen: str, fix: str, *, lenient: bool) -> None:
-        """Like :meth:`require`, for what neither stops a guard nor costs the quorum. ``lenient``:
-        the service is only guarded, so it is a warning."""
-        if lenient and not holds:
+    def advise(self, passed: bool, name: str, seen: str, fix: str, *, lenient: bool) -> None:
+        """Add an OK if ``passed``. Otherwise, add a warning if ``lenient``, or else a FAIL.
+
+        Use this for problems that neither stop a guard nor endanger the quorum. Callers are
+        typically lenient if quorumshift only guards the service, and its owner deploys it.
+        """
+        if lenient and not passed:
             self.warn(name, seen, fix)
         else:
-            self.require(holds, name, seen, fix)
+            self.require(passed, name, seen, fix)
 
     def value(
-        self, fact: QueryResult[T], name: str, missing: str, fix: str, not_yet: str = ""
+        self,
+        fact: QueryResult[T],
+        name: str,
+        missing_message: str,
+        fix: str,
+        pending_reason: str = "",
     ) -> T | None:
-        """Return the fact's value. If it has none, add a FAIL that says ``missing``, or a SKIP.
+        """Return the query's value, or record why there is none and return ``None``.
 
-        ``not_yet``: why the resource need not exist yet; then its absence is a SKIP too.
+        A failed query adds a SKIP. A missing resource adds a FAIL, or a SKIP if ``pending_reason``
+        explains why the resource need not exist yet.
         """
-        if fact.unknown or (fact.absent and not_yet):
-            self.skip(fact.unknown or not_yet, name)
+        if fact.unknown or (fact.absent and pending_reason):
+            self.skip(fact.unknown or pending_reason, name)
         elif fact.absent:
-            self.fail(name, missing, fix)
+            self.fail(name, missing_message, fix)
         return fact.value
 
     def group(self) -> Group:
-        """Return the checks that were added."""
+        """Return the results so far as a group."""
         return Group(self._group, tuple(self._checks))
 
 
@@ -208,13 +237,13 @@ class GroupCheck:
 
 
 def check(group: str) -> Callable[[Judge], GroupCheck]:
-    """Register a function that adds results to a group of ``diagnose.GROUPS``."""
-    return lambda judge: GroupCheck(group, judge)
+    """Mark a function as a check whose results belong to ``group``, one of ``diagnose.GROUPS``."""
+    return lambda function: GroupCheck(group, function)
 
 
-def because(what: str) -> str:
-    """Word the reason for a SKIP that follows from something else."""
-    return f"because {what}"
+def because(cause: str) -> str:
+    """Format the reason for skipping a check whose prerequisite isn't met."""
+    return f"because {cause}"
 
 
 def join_sorted(items: Iterable[str]) -> str:

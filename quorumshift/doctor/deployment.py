@@ -1,5 +1,7 @@
-"""Checks the functions and the state machines, and gives the engines the checks that they share:
-of the alarms, and of the active deployment."""
+"""Checks the Lambda functions and the state machines.
+
+Also provides the checks of the alarms and the active deployment, which the engines share.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.service import Placement
 
-_INVOCABLE = ("Active", "Inactive")
+_INVOCABLE_STATES = ("Active", "Inactive")
 """States in which a function can be called. Inactive means that nobody has called it for weeks (AWS
 Lambda Developer Guide, "Lambda function states")."""
 
@@ -40,7 +42,8 @@ class DeploymentSetup:
     ``rules``: the ARNs of the listener rules that deployments change.
     ``hooks``: each lifecycle stage with the name of the function that is invoked there.
     ``hook_roles``: the name of each such function with the ARN of the role that invokes it.
-    ``waits``: the most minutes that a deployment waits before and after it shifts the traffic.
+    ``waits``: the maximum minutes that a deployment waits before and after it shifts the traffic.
+    ``alarms_off``: the ``alarms`` are configured, but deployments ignore them.
     ``keeps_blue``: deployments never stop the old tasks.
     """
 
@@ -65,9 +68,9 @@ class DeploymentSetup:
 class Function:
     """A Lambda function.
 
-    ``problem``: why it cannot be invoked, or was not updated; empty: nothing is wrong.
-    ``placement``: ``None`` if it is in no VPC.
-    ``snapshots``: the name of its bucket for snapshots; empty: it has none.
+    ``problem``: why the function can't be invoked or its last update failed, or an empty string.
+    ``placement``: its subnets and security groups, or ``None`` if it isn't in a VPC.
+    ``snapshots``: the name of its S3 bucket for snapshots, if it has one.
     """
 
     problem: str
@@ -78,14 +81,15 @@ class Function:
 
 @query()
 def read_setup(aws: Aws) -> DeploymentSetup | None:
-    """Read how the engine is set up. That needs only the actions of `quorumshift status`."""
+    """Read how the engine is set up to deploy the service. This needs no IAM actions beyond those
+    of `quorumshift status`."""
     engine = aws.expected.engine
     return look_up(lambda: engine.read_setup(aws), *engine.not_found).unwrap()
 
 
 @query()
 def read_active(aws: Aws) -> str | None:
-    """Read the id of the active deployment; empty: there is none."""
+    """Read the ID of the active deployment, or an empty string if there is none."""
     return look_up(
         lambda: aws.observe.under_way() or "", *aws.expected.engine.not_deployable
     ).unwrap()
@@ -93,12 +97,15 @@ def read_active(aws: Aws) -> str | None:
 
 @query("cloudwatch:DescribeAlarms")
 def read_alarms(aws: Aws) -> Mapping[str, str] | None:
-    """Read the state of each alarm that watches deployments."""
+    """Read the state of each alarm that watches deployments, by name. Without a deployment setup,
+    the names come from the configuration."""
     setup = aws[read_setup].value
     names = setup.alarms if setup else aws.expected.configuration.layout.watched_alarms
     if not names:
         return None
-    return {one["AlarmName"]: one["StateValue"] for one in described(aws("cloudwatch"), names)}
+    return {
+        alarm["AlarmName"]: alarm["StateValue"] for alarm in described(aws("cloudwatch"), names)
+    }
 
 
 @query_each("lambda:GetFunction")
@@ -114,27 +121,27 @@ def read_own_functions(aws: Aws) -> Mapping[str, QueryResult[Function]]:
 
 
 def get_function(aws: Aws, name: str) -> QueryResult[Function]:
-    """Read one function. We use GetFunction, because Lambda allows a hundred of these calls a
-    second, but only fifteen of the others (Developer Guide, "Lambda quotas")."""
+    """Read one Lambda function. This uses GetFunction, which Lambda allows 100 times a second,
+    against 15 for its other calls (AWS Lambda Developer Guide, "Lambda quotas")."""
     return look_up(
         lambda: _parse_function(aws("lambda").get_function(FunctionName=name)["Configuration"]),
         "ResourceNotFoundException",
     )
 
 
-def _parse_function(found: Mapping[str, Any]) -> Function:
-    state = str(found.get("State") or "Active")
-    update = str(found.get("LastUpdateStatus") or "Successful")
+def _parse_function(configuration: Mapping[str, Any]) -> Function:
+    state = str(configuration.get("State") or "Active")
+    update_status = str(configuration.get("LastUpdateStatus") or "Successful")
     problem = ""
-    if state not in _INVOCABLE:
-        problem = f"{state} {found.get('StateReason') or ''}".strip()
-    elif update == "Failed":
-        problem = f"last update failed: {found.get('LastUpdateStatusReason') or 'no reason given'}"
-    vpc = found.get("VpcConfig") or {}
-    variables = (found.get("Environment") or {}).get("Variables") or {}
+    if state not in _INVOCABLE_STATES:
+        problem = f"{state} {configuration.get('StateReason') or ''}".strip()
+    elif update_status == "Failed":
+        problem = f"last update failed: {configuration.get('LastUpdateStatusReason') or 'no reason given'}"
+    vpc = configuration.get("VpcConfig") or {}
+    variables = (configuration.get("Environment") or {}).get("Variables") or {}
     return Function(
         problem=problem,
-        role=str(found.get("Role") or ""),
+        role=str(configuration.get("Role") or ""),
         placement=Placement(tuple(vpc["SubnetIds"]), tuple(vpc.get("SecurityGroupIds") or ()))
         if vpc.get("SubnetIds")
         else None,
@@ -145,10 +152,10 @@ def _parse_function(found: Mapping[str, Any]) -> Function:
 @query_each("states:DescribeStateMachine")
 def read_machines(aws: Aws) -> Mapping[str, QueryResult[str]]:
     """Read the status of each state machine."""
-    return aws.each(_status, aws.expected.machines)
+    return aws.each(_fetch_machine_status, aws.expected.machines)
 
 
-def _status(aws: Aws, machine: str) -> QueryResult[str]:
+def _fetch_machine_status(aws: Aws, machine: str) -> QueryResult[str]:
     arn = aws[read_identity].required.arn_of("states", f"stateMachine:{machine}")
     return look_up(
         lambda: str(aws("stepfunctions").describe_state_machine(stateMachineArn=arn)["status"]),
@@ -156,22 +163,26 @@ def _status(aws: Aws, machine: str) -> QueryResult[str]:
     )
 
 
-def check_alarms(checks: Checklist, facts: Facts, group: DeploymentSetup) -> None:
-    """Check that the setup's alarms exist and are switched on, and that none is in ALARM."""
-    if not group.alarms:
+def check_alarms(checks: Checklist, facts: Facts, setup: DeploymentSetup) -> None:
+    """Check that the setup's alarms exist and are enabled, and that none is in ALARM.
+
+    A setup with lifecycle hooks may have its alarms disabled until quorumshift's next deployment.
+    """
+    if not setup.alarms:
         checks.fail("alarms", "no alarms are configured for deployments", checks.redeploy)
         return
-    if group.alarms_off and not group.hooks:
-        off = "these alarms are disabled for deployments and can't trigger a rollback"
-        checks.fail("alarms", f"{off}: {join_sorted(group.alarms)}", checks.redeploy)
+    if setup.alarms_off and not setup.hooks:
+        problem = "these alarms are disabled for deployments and can't trigger a rollback"
+        checks.fail("alarms", f"{problem}: {join_sorted(setup.alarms)}", checks.redeploy)
         return
-    check_named_alarms(checks, facts, group.alarms, off=group.alarms_off)
+    check_named_alarms(checks, facts, setup.alarms, off=setup.alarms_off)
 
 
 def check_named_alarms(
     checks: Checklist, facts: Facts, names: Sequence[str], *, off: bool = False
 ) -> None:
-    """Check that these alarms exist, and that none is in ALARM. ``off``: until we deploy."""
+    """Check that these alarms exist, and that none is in ALARM. ``disabled`` means that the alarms
+    are switched off until quorumshift's next deployment."""
     states = facts[read_alarms].value
     if states is None:
         checks.skip(
@@ -181,9 +192,9 @@ def check_named_alarms(
     missing = set(names) - states.keys()
     firing = [name for name in names if states.get(name) == "ALARM"]
     if missing:
-        own = "if this is your own alarm, create it or remove it from `[alarms] own`. Then"
+        advice = "if this is your own alarm, create it or remove it from `[alarms] own`. Then"
         checks.fail(
-            "alarms", f"alarm not found: {join_sorted(missing)}", f"{own} {checks.redeploy}"
+            "alarms", f"alarm not found: {join_sorted(missing)}", f"{advice} {checks.redeploy}"
         )
         return
     if off and not firing:
@@ -199,68 +210,75 @@ def check_named_alarms(
 
 
 def check_active(checks: Checklist, facts: Facts) -> None:
-    """Report the active deployment, which is no fault."""
+    """Report whether a deployment is in progress. The check passes either way."""
     if facts[read_active].unknown:
         checks.skip(facts[read_active].unknown, "under way")
     else:
-        running = facts[read_active].value
-        follow = f"{running} is in progress; follow it with `quorumshift watch`"
-        checks.ok("under way", follow if running else "no deployment in progress")
+        deployment_id = facts[read_active].value
+        in_progress_text = f"{deployment_id} is in progress; follow it with `quorumshift watch`"
+        checks.ok("under way", in_progress_text if deployment_id else "no deployment in progress")
 
 
 @check("deployment")
 def check_functions(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check that all functions of the stack exist and can be invoked."""
-    existing = () if pending.upgrades else expected.before_update.functions
+    """Check that the stack's Lambda functions exist and can be invoked, reporting the hooks
+    separately. A function that the next stack update adds may be missing."""
+    must_exist = () if pending.upgrades else expected.before_update.functions
     functions = {
-        name: QueryResult(unknown=NOT_CREATED) if fact.absent and name not in existing else fact
+        name: QueryResult(unknown=NOT_CREATED) if fact.absent and name not in must_exist else fact
         for name, fact in facts[read_functions].items()
     }
     hooks = {name: fact for name, fact in functions.items() if name in expected.hooks}
     others = {name: fact for name, fact in functions.items() if name not in hooks}
     if hooks:
-        _of_kind(checks, "functions of the hooks", hooks, pending)
-    _of_kind(checks, "functions of the states", others, pending)
+        _check_function_group(checks, "functions of the hooks", hooks, pending)
+    _check_function_group(checks, "functions of the states", others, pending)
 
 
-def _of_kind(
+def _check_function_group(
     checks: Checklist,
-    kind: str,
+    check_name: str,
     functions: Mapping[str, QueryResult[Function]],
     pending: PendingStacks,
 ) -> None:
+    """Add a single result for all of these functions, which reports the most serious problem."""
     missing = [name for name, fact in functions.items() if fact.absent]
-    unknown = [fact.unknown for fact in functions.values() if fact.unknown]
+    skip_reasons = [fact.unknown for fact in functions.values() if fact.unknown]
     broken = [
         f"{name} ({fact.value.problem})"
         for name, fact in functions.items()
         if fact.value is not None and fact.value.problem
     ]
     if missing and pending.deployment:
-        checks.skip(pending.deployment, kind)
+        checks.skip(pending.deployment, check_name)
     elif missing:
-        checks.fail(kind, f"Lambda function not found: {join_sorted(missing)}", checks.redeploy)
+        checks.fail(
+            check_name, f"Lambda function not found: {join_sorted(missing)}", checks.redeploy
+        )
     elif broken:
         fix = f"if the function is Pending, wait. Otherwise, fix the error and {checks.redeploy}"
-        checks.fail(kind, join_sorted(broken), fix)
-    elif unknown:
-        checks.skip(min(unknown, key=lambda why: why == NOT_CREATED), kind)
+        checks.fail(check_name, join_sorted(broken), fix)
+    elif skip_reasons:  # a read error takes precedence over "not created yet"
+        checks.skip(min(skip_reasons, key=lambda reason: reason == NOT_CREATED), check_name)
     else:
-        checks.ok(kind, f"{len(functions)} found, all active")
+        checks.ok(check_name, f"{len(functions)} found, all active")
 
 
 @check("deployment")
 def check_machines(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check that the state machines are active."""
+    """Check that the state machines are active. A machine that the next stack update adds may be
+    missing."""
     for name, fact in facts[read_machines].items():
         label = f"state machine {name}"
         is_new = pending.upgrades or name not in expected.before_update.machines
-        not_yet = NOT_CREATED if is_new else pending.deployment
-        status = checks.value(fact, label, "state machine not found", checks.redeploy, not_yet)
+        pending_reason = NOT_CREATED if is_new else pending.deployment
+        status = checks.value(
+            fact, label, "state machine not found", checks.redeploy, pending_reason
+        )
         if status is not None:
             fix = f"wait for the deletion to finish, then {checks.redeploy}"
             checks.require(status == "ACTIVE", label, status, fix)
@@ -270,13 +288,13 @@ def check_machines(
 def check_own_functions(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Check the functions that ``[[checks]]`` names."""
+    """Check that the user's Lambda functions in ``[[checks]]`` exist and can be invoked."""
     for name, fact in facts[read_own_functions].items():
         label = f"function {name}"
         missing = "Lambda function not found, so every deployment would roll back"
-        found = checks.value(
+        function = checks.value(
             fact, label, missing, "create the function, or correct its name in [[checks]]"
         )
-        if found is not None:
+        if function is not None:
             fix = "if the function is Pending, wait. Otherwise, fix the reported error"
-            checks.require(not found.problem, label, found.problem or "exists", fix)
+            checks.require(not function.problem, label, function.problem or "exists", fix)

@@ -1,4 +1,8 @@
-"""Runs all queries, then all checks."""
+"""Runs every query against AWS, and then every check against the results (the *facts*).
+
+Queries and checks are found by scanning the shared modules in ``SUBJECTS``, and the modules of the
+configured engine and server kind.
+"""
 
 from __future__ import annotations
 
@@ -46,111 +50,143 @@ GROUPS = (
 """The groups of checks in report order: what others depend on comes first."""
 READ_SECONDS = 6
 """The timeout of one call. There are three attempts, and AWS needs less than a second."""
-_WITHOUT_ACCOUNT = ("configuration", "account")
+_GROUPS_WITHOUT_ACCOUNT = ("configuration", "account")
+"""The groups that run even if the AWS account can't be identified."""
 
 
 def gather(account: Account, observe: ObserveFunction, expected: Expected) -> Facts:
-    """Run all queries in parallel. An error of AWS becomes that query's answer."""
+    """Run all queries in parallel, provided that the caller's identity can be read. An AWS error
+    becomes the result of the query that caused it."""
     aws = Aws(lambda name: account.client(name, READ_SECONDS), account.region, observe, expected)
     if aws[read_identity].value is not None:
-        queries = _defined(Query, _modules(expected))
-        asked = [(one, query) for one in aws.services for query in queries]
-        aws.each(lambda _, pair: pair[0][pair[1]], asked, workers=len(queries))
+        queries = _find_instances(Query, _list_check_modules(expected))
+        jobs = [(service_view, query) for service_view in aws.services for query in queries]
+        aws.each(lambda _, pair: pair[0][pair[1]], jobs, workers=len(queries))
     return aws.facts()
 
 
 def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
-    """Run all checks, and return the results by group. Never raises."""
+    """Run all checks, and return the results by group. Never raises.
+
+    If each node has its own ECS service, the checks run for each service and the results are
+    merged.
+    """
     pending = pending_stacks(expected, facts)
     names = [name for name in GROUPS if name != "traffic" or traffic in expected.engine.subjects]
     if not facts.services:
         return tuple(diagnose_group(name, expected, facts, pending) for name in names)
-    each = {
-        service: [diagnose_group(n, replace(expected, chosen=service), its, pending) for n in names]
-        for service, its in facts.services.items()
+    groups_by_service = {
+        service: [
+            diagnose_group(name, replace(expected, chosen=service), service_facts, pending)
+            for name in names
+        ]
+        for service, service_facts in facts.services.items()
     }
     return tuple(
-        Group(name, tuple(_merged({service: each[service][at] for service in each})))
-        for at, name in enumerate(names)
+        Group(
+            name,
+            tuple(
+                _merge_service_results(
+                    {service: groups_by_service[service][index] for service in groups_by_service}
+                )
+            ),
+        )
+        for index, name in enumerate(names)
     )
 
 
-def _merged(groups: Mapping[str, Group]) -> Iterator[Check]:
-    """Yield each result of one group once, and name its services unless all have it."""
-    found: dict[str, dict[Check, list[str]]] = {}
+def _merge_service_results(group_by_service: Mapping[str, Group]) -> Iterator[Check]:
+    """Merge one group's results from several ECS services, and yield each distinct result once.
+
+    A result that only some services have gets their names appended. Results that differ only in
+    their fix commands count as equal, and keep all of the commands.
+    """
+    results_by_name: dict[str, dict[Check, list[str]]] = {}
     commands: dict[Check, dict[str, None]] = {}
-    for name, group in groups.items():
-        for own in dict.fromkeys(group.checks):
-            one = replace(own, commands=())  # a command names its service
-            found.setdefault(one.name, {}).setdefault(one, []).append(name)
-            commands.setdefault(one, {}).update(dict.fromkeys(own.commands))
-    for results in found.values():
-        for one, services in results.items():
-            which = "" if len(services) == len(groups) else f" ({', '.join(services)})"
-            yield replace(one, name=one.name + which, commands=tuple(commands[one]))
+    for service_name, group in group_by_service.items():
+        for service_result in dict.fromkeys(group.checks):
+            result = replace(service_result, commands=())  # a command names its service
+            results_by_name.setdefault(result.name, {}).setdefault(result, []).append(service_name)
+            commands.setdefault(result, {}).update(dict.fromkeys(service_result.commands))
+    for results in results_by_name.values():
+        for result, services in results.items():
+            suffix = "" if len(services) == len(group_by_service) else f" ({', '.join(services)})"
+            yield replace(result, name=result.name + suffix, commands=tuple(commands[result]))
 
 
 def diagnose_group(name: str, expected: Expected, facts: Facts, pending: PendingStacks) -> Group:
     """Run the checks of one group."""
     checks = Checklist(name, expected.redeploy)
-    if facts[read_identity].value is None and name not in _WITHOUT_ACCOUNT:
+    if facts[read_identity].value is None and name not in _GROUPS_WITHOUT_ACCOUNT:
         checks.skip(because("the AWS account could not be identified"), "all of it")
         return checks.group()
-    for one in _defined(GroupCheck, _modules(expected)):
-        if one.group == name:
-            one.judge(checks, expected, facts, pending)
-    if not checks.group().checks:  # only a server kind has checks of a database
+    for group_check in _find_instances(GroupCheck, _list_check_modules(expected)):
+        if group_check.group == name:
+            group_check.judge(checks, expected, facts, pending)
+    if not checks.group().checks:  # "database" is empty unless the server kind adds checks
         checks.not_applicable(f"the Lambda functions don't use a {name}", "connection")
     return checks.group()
 
 
 def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
-    """Find the stacks of which no resource exists yet. Adopted resources belong to no stack."""
-    of_deployment: list[QueryResult[Any]] = [
+    """Find which of the deployment and service stacks have no resources yet, and whether
+    ``install`` is replacing another release.
+
+    Adopted resources belong to no stack. The service stack counts as pending only if the deployment
+    stack does too.
+    """
+    deployment_resources: list[QueryResult[Any]] = [
         *facts[deployment.read_functions].values(),
         *facts[deployment.read_machines].values(),
     ]
     if not (expected.configuration.layout.brings_hooks or expected.adopt.service):
-        of_deployment += [
-            facts[one] for one in (deployment.read_setup, *expected.engine.stack_resources)
+        deployment_resources += [
+            facts[query] for query in (deployment.read_setup, *expected.engine.stack_resources)
         ]
-    of_service: list[QueryResult[Any]] = [facts[service.read_service]]
+    service_resources: list[QueryResult[Any]] = [facts[service.read_service]]
     if expected.configuration.creates_load_balancer:
-        of_service.append(facts[traffic.read_balancer])
-    if not _all_absent(of_deployment):
-        seen = facts[raft.read_observation].value
-        outdated = bool(seen and seen.release and seen.release.version != VERSION)
-        return PendingStacks("", "", upgrades=expected.installing and outdated)
-    not_yet = expected.engine.not_yet
-    return PendingStacks(not_yet if _all_absent(of_service) else "", not_yet)
+        service_resources.append(facts[traffic.read_balancer])
+    if not _are_all_absent(deployment_resources):
+        observation = facts[raft.read_observation].value
+        is_other_release = bool(
+            observation and observation.release and observation.release.version != VERSION
+        )
+        return PendingStacks("", "", upgrades=expected.installing and is_other_release)
+    pending_reason = expected.engine.not_yet
+    return PendingStacks(
+        pending_reason if _are_all_absent(service_resources) else "", pending_reason
+    )
 
 
 def all_queries() -> list[Query[Any]]:
     """List the queries of all subjects, engines and server kinds."""
-    modules = [one for name in registry.ENGINES for one in _of_engine(name)]
-    of_kinds = (registry.server_kind(name).checks() for name in registry.SERVERS)
-    return _defined(Query, (*SUBJECTS, *modules, *of_kinds))
+    engine_modules = [module for name in registry.ENGINES for module in _list_engine_modules(name)]
+    server_modules = (registry.server_kind(name).checks() for name in registry.SERVERS)
+    return _find_instances(Query, (*SUBJECTS, *engine_modules, *server_modules))
 
 
-def _modules(expected: Expected) -> tuple[ModuleType | None, ...]:
+def _list_check_modules(expected: Expected) -> tuple[ModuleType | None, ...]:
     """List the modules with checks, in report order: the engine first, the server kind last."""
-    of_kind = registry.server_kind(expected.raft.dialect).checks()
-    return *_of_engine(expected.configuration.deployment.engine), *SUBJECTS, of_kind
+    server_module = registry.server_kind(expected.raft.dialect).checks()
+    return *_list_engine_modules(expected.configuration.deployment.engine), *SUBJECTS, server_module
 
 
-def _of_engine(name: str) -> tuple[ModuleType, ...]:
-    own = registry.engine_package(name, "doctor")
-    return own, *own.NEEDS.subjects
+def _list_engine_modules(name: str) -> tuple[ModuleType, ...]:
+    """Return an engine's ``doctor`` module, and the optional shared modules whose checks it
+    needs."""
+    engine_doctor = registry.engine_package(name, "doctor")
+    return engine_doctor, *engine_doctor.NEEDS.subjects
 
 
-def _defined(kind: type[T], modules: Iterable[ModuleType | None]) -> list[T]:
-    """List the modules' objects of this type, each once, in the order of the source."""
-    members = (one for module in modules if module for one in vars(module).values())
-    return list(dict.fromkeys(one for one in members if isinstance(one, kind)))
+def _find_instances(kind: type[T], modules: Iterable[ModuleType | None]) -> list[T]:
+    """List the modules' top-level objects of type ``kind``, in source order and without
+    duplicates."""
+    members = (member for module in modules if module for member in vars(module).values())
+    return list(dict.fromkeys(member for member in members if isinstance(member, kind)))
 
 
-def _all_absent(facts: Iterable[QueryResult[Any]]) -> bool:
-    """Whether none of these resources exists. Unknown facts do not count, because the caller may be
-    allowed to read some resources and not others."""
-    known = [fact for fact in facts if not fact.unknown]
-    return bool(known) and all(fact.absent for fact in known)
+def _are_all_absent(facts: Iterable[QueryResult[Any]]) -> bool:
+    """Whether at least one query succeeded, and none found its resource. Failed queries are
+    ignored, because the caller may be allowed to read only some of the resources."""
+    answered = [fact for fact in facts if not fact.unknown]
+    return bool(answered) and all(fact.absent for fact in answered)

@@ -1,4 +1,4 @@
-"""Words a fix so that it can be pasted: for the AWS CLI, and for Terraform."""
+"""Builds fixes that the operator can paste, each as (AWS CLI commands, lines of Terraform)."""
 
 from __future__ import annotations
 
@@ -12,24 +12,29 @@ from quorumshift.doctor.checks import Paste
 
 
 def service_update(cluster: str, service: str, change: Mapping[str, Any]) -> Paste:
-    """``change``: the parameters of UpdateService that correct a service's percentages. The whole
-    deployment configuration is sent, so that its circuit breaker and alarms stay."""
+    """Build the fix that corrects a service's deployment percentages, and its zone rebalancing if
+    needed.
+
+    ``change`` holds the parameters for UpdateService. The command sends the whole deployment
+    configuration, to preserve the circuit breaker and the alarms.
+    """
     configuration = change["deploymentConfiguration"]
-    words = ["aws", "ecs", "update-service", "--cluster", cluster, "--service", service]
-    words += ["--deployment-configuration", json.dumps(configuration, separators=(",", ":"))]
+    command = ["aws", "ecs", "update-service", "--cluster", cluster, "--service", service]
+    command += ["--deployment-configuration", json.dumps(configuration, separators=(",", ":"))]
     terraform = [
         "# in each aws_ecs_service",
         f"deployment_minimum_healthy_percent = {configuration['minimumHealthyPercent']}",
         f"deployment_maximum_percent = {configuration['maximumPercent']}",
     ]
     if rebalancing := change.get("availabilityZoneRebalancing"):
-        words += ["--availability-zone-rebalancing", rebalancing]
+        command += ["--availability-zone-rebalancing", rebalancing]
         terraform.append(f'availability_zone_rebalancing = "{rebalancing}"')
-    return (shlex.join(words),), tuple(terraform)
+    return (shlex.join(command),), tuple(terraform)
 
 
 def ingress(group: str, sources: Iterable[tuple[str, int]]) -> Paste:
-    """Rules that admit each (security group, port) to ``group``."""
+    """Build the fix that opens the security group ``group`` to each (source security group, TCP
+    port)."""
     commands, terraform = [], []
     for source, port in sorted(sources):
         commands.append(
@@ -49,7 +54,7 @@ def ingress(group: str, sources: Iterable[tuple[str, int]]) -> Paste:
 
 
 def account_setting(name: str, value: str) -> Paste:
-    """The default of a setting of ECS, for the whole account."""
+    """Build the fix that sets the account-wide default of an ECS setting."""
     return (f"aws ecs put-account-setting-default --name {name} --value {value}",), (
         f'resource "aws_ecs_account_setting_default" "{name}" {{',
         f'name = "{name}"',
@@ -59,9 +64,9 @@ def account_setting(name: str, value: str) -> Paste:
 
 
 def secret(name: str) -> Paste:
-    """A secret, whose value the operator writes into the file ``secret.json``."""
-    words = ["aws", "secretsmanager", "create-secret", "--name", name]
-    return (shlex.join([*words, "--secret-string", "file://secret.json"]),), (
+    """Build the fix that creates a secret from ``secret.json``, a file that the operator writes."""
+    command = ["aws", "secretsmanager", "create-secret", "--name", name]
+    return (shlex.join([*command, "--secret-string", "file://secret.json"]),), (
         'resource "aws_secretsmanager_secret" "guard" {',
         f'name = "{name}"',
         "}",
@@ -73,8 +78,10 @@ def secret(name: str) -> Paste:
 
 
 def https_from(group: str, ranges: Iterable[str], reference: str = "") -> Paste:
-    """Rules that admit these address ranges to the group of an endpoint. ``reference``: the group
-    in Terraform, if it has no id yet."""
+    """Build the fix that allows HTTPS from these CIDR ranges to a VPC endpoint's security group.
+
+    If the group has no ID yet, ``reference`` is the Terraform expression that refers to it.
+    """
     commands, terraform = [], []
     for cidr in sorted(ranges):
         commands.append(
@@ -97,16 +104,20 @@ def https_from(group: str, ranges: Iterable[str], reference: str = "") -> Paste:
 def interface_endpoints(
     region: str, vpc: str, ranges: Iterable[str], subnets: Iterable[str], services: Collection[str]
 ) -> Paste:
-    """Endpoints with private DNS, in a subnet of each zone. That sends the whole VPC to them, so
-    their group admits all of its ``ranges`` before they exist."""
+    """Build the fix that creates an interface VPC endpoint for each AWS service, in ``subnets``
+    (one per zone).
+
+    Private DNS sends the whole VPC's requests to these endpoints. So the fix first creates a
+    security group that admits all of the VPC's CIDR ``ranges``.
+    """
     if not services:
         return (), ()
-    label, where = "-".join(("endpoints", *sorted(services))), sorted(subnets)
-    group = "aws_security_group.endpoints.id"
-    commands, terraform = map(list, https_from('"$ENDPOINTS"', ranges, group))
+    group_name, subnet_ids = "-".join(("endpoints", *sorted(services))), sorted(subnets)
+    group_reference = "aws_security_group.endpoints.id"
+    commands, terraform = map(list, https_from('"$ENDPOINTS"', ranges, group_reference))
     commands.insert(
         0,
-        f"ENDPOINTS=$(aws ec2 create-security-group --vpc-id {vpc} --group-name {label} "
+        f"ENDPOINTS=$(aws ec2 create-security-group --vpc-id {vpc} --group-name {group_name} "
         "--description endpoints --query GroupId --output text)",
     )
     terraform[:0] = ['resource "aws_security_group" "endpoints" {', f'vpc_id = "{vpc}"', "}"]
@@ -114,7 +125,7 @@ def interface_endpoints(
         name = f"com.amazonaws.{region}.{service}"
         commands.append(
             f"aws ec2 create-vpc-endpoint --vpc-id {vpc} --vpc-endpoint-type Interface "
-            f"--service-name {name} --private-dns-enabled --subnet-ids {' '.join(where)} "
+            f"--service-name {name} --private-dns-enabled --subnet-ids {' '.join(subnet_ids)} "
             '--security-group-ids "$ENDPOINTS"'
         )
         terraform += [
@@ -123,8 +134,8 @@ def interface_endpoints(
             'vpc_endpoint_type = "Interface"',
             f'service_name = "{name}"',
             "private_dns_enabled = true",
-            f"subnet_ids = {json.dumps(where)}",
-            f"security_group_ids = [{group}]",
+            f"subnet_ids = {json.dumps(subnet_ids)}",
+            f"security_group_ids = [{group_reference}]",
             "}",
         ]
     return tuple(commands), tuple(terraform)
@@ -133,36 +144,38 @@ def interface_endpoints(
 def gateway_endpoints(
     region: str, vpc: str, tables: Collection[str], services: Iterable[str]
 ) -> Paste:
-    """Endpoints in these route tables."""
-    commands, terraform, where = [], [], sorted(tables)
+    """Build the fix that creates a gateway VPC endpoint for each AWS service, in these route
+    tables."""
+    commands, terraform, table_ids = [], [], sorted(tables)
     for service in sorted(services):
         name = f"com.amazonaws.{region}.{service}"
         commands.append(
             f"aws ec2 create-vpc-endpoint --vpc-id {vpc} --vpc-endpoint-type Gateway "
-            f"--service-name {name} --route-table-ids {' '.join(where)}"
+            f"--service-name {name} --route-table-ids {' '.join(table_ids)}"
         )
         terraform += [
             f'resource "aws_vpc_endpoint" "{service}" {{',
             f'vpc_id = "{vpc}"',
             f'service_name = "{name}"',
-            f"route_table_ids = {json.dumps(where)}",
+            f"route_table_ids = {json.dumps(table_ids)}",
             "}",
         ]
     return tuple(commands), tuple(terraform)
 
 
 def private_dns(endpoints: Iterable[str]) -> Paste:
-    """Give these interface endpoints the usual names of their APIs."""
+    """Build the fix that enables private DNS, so that the APIs' usual hostnames resolve to these
+    interface endpoints."""
     return tuple(
-        f"aws ec2 modify-vpc-endpoint --vpc-endpoint-id {one} --private-dns-enabled"
-        for one in sorted(endpoints)
+        f"aws ec2 modify-vpc-endpoint --vpc-endpoint-id {endpoint} --private-dns-enabled"
+        for endpoint in sorted(endpoints)
     ), ("# in each aws_vpc_endpoint", "private_dns_enabled = true")
 
 
 def routes_to(endpoint: str, tables: Iterable[str]) -> Paste:
-    """Add a gateway endpoint to these route tables."""
-    where, terraform = sorted(tables), []
-    for table in where:
+    """Build the fix that adds an existing gateway endpoint to these route tables."""
+    table_ids, terraform = sorted(tables), []
+    for table in table_ids:
         terraform += [
             f'resource "aws_vpc_endpoint_route_table_association" "{endpoint}_in_{table}" {{',
             f'vpc_endpoint_id = "{endpoint}"',
@@ -170,11 +183,12 @@ def routes_to(endpoint: str, tables: Iterable[str]) -> Paste:
             "}",
         ]
     command = f"aws ec2 modify-vpc-endpoint --vpc-endpoint-id {endpoint} --add-route-table-ids"
-    return (f"{command} {' '.join(where)}",), tuple(terraform)
+    return (f"{command} {' '.join(table_ids)}",), tuple(terraform)
 
 
 def https_out(group: str) -> Paste:
-    """A rule that lets a security group call AWS."""
+    """Build the fix that allows outbound HTTPS from a security group, so that its members can call
+    AWS."""
     return (
         f"aws ec2 authorize-security-group-egress --group-id {group} --protocol tcp --port 443 "
         "--cidr 0.0.0.0/0",
@@ -189,7 +203,7 @@ def https_out(group: str) -> Paste:
     )
 
 
-def together(*pastes: Paste) -> Paste:
-    """One after the other."""
-    commands, terraform = (tuple(line for one in pastes for line in one[n]) for n in (0, 1))
+def together(*snippets: Paste) -> Paste:
+    """Concatenate several fixes, in order."""
+    commands, terraform = (tuple(line for one in snippets for line in one[n]) for n in (0, 1))
     return commands, terraform

@@ -1,4 +1,9 @@
-"""Checks the image repository, the images that are needed, and the build project."""
+"""Checks the ECR repository, the service's images and the CodeBuild project.
+
+The *first image* is the one that a new service starts with (``service.image_tag``), and the *live
+image* is the one that the service runs now. ``expected.in_place`` means that quorumshift only
+guards the service, which its owner deploys. Several failures are then only warnings.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +37,8 @@ from quorumshift.domain.request.images import (
 )
 
 _NO_REPOSITORY = "RepositoryNotFoundException"
-_LIVE, _ALLOWED = "image that serves", "image is allowed"
+_LIVE_IMAGE_CHECK = "image that serves"
+_ALLOWED_IMAGE_CHECK = "image is allowed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,49 +61,66 @@ class Project:
 
 @query("ecr:DescribeRepositories", absent=[_NO_REPOSITORY])
 def read_repository(aws: Aws) -> Repository:
-    """Read the repository."""
+    """Read the service's own ECR repository and its tag mutability."""
     names = [aws.expected.names.repository]
-    (found,) = aws("ecr").describe_repositories(repositoryNames=names)["repositories"]
-    mutability = str(found.get("imageTagMutability") or "MUTABLE")
-    excepted = tuple(one["filter"] for one in found.get("imageTagMutabilityExclusionFilters") or ())
-    return Repository(mutability.startswith("IMMUTABLE"), str(found["repositoryUri"]), excepted)
+    (description,) = aws("ecr").describe_repositories(repositoryNames=names)["repositories"]
+    mutability = str(description.get("imageTagMutability") or "MUTABLE")
+    excepted = tuple(
+        exclusion["filter"]
+        for exclusion in description.get("imageTagMutabilityExclusionFilters") or ()
+    )
+    return Repository(
+        mutability.startswith("IMMUTABLE"), str(description["repositoryUri"]), excepted
+    )
 
 
 @query("ecr:DescribeImages", absent=["ImageNotFoundException", _NO_REPOSITORY])
 def read_first_image(aws: Aws) -> str | None:
     """Read the digest of the image that a new service starts with."""
-    return _digest(aws, aws.expected.names.repository, aws.expected.service.image_tag)
+    return _fetch_digest(aws, aws.expected.names.repository, aws.expected.service.image_tag)
 
 
 @query("ecr:DescribeImages", absent=["ImageNotFoundException", _NO_REPOSITORY], per_service=True)
 def read_live_image(aws: Aws) -> str | None:
-    """Read the digest of the image that serves, from its own registry."""
+    """Read the live image's digest. The result is unknown unless the image is in ECR in this
+    region, in any account."""
     definition = aws[read_definition].value
     if definition is None:
         return None
-    image = _image(aws.expected, definition)
+    image = _get_live_image(aws.expected, definition)
     with contextlib.suppress(InvalidRequest):
-        found = as_pulled(image)
-        private = private_registry(found.registry)
-        if private is not None and private.region == aws.region:
-            return _digest(aws, found.name, found.digest or found.tag, registryId=private.account)
+        reference = as_pulled(image)
+        ecr_registry = private_registry(reference.registry)
+        if ecr_registry is not None and ecr_registry.region == aws.region:
+            return _fetch_digest(
+                aws,
+                reference.name,
+                reference.digest or reference.tag,
+                registryId=ecr_registry.account,
+            )
     raise Unknown(because("the image isn't hosted in ECR in this region"))
 
 
-def _image(expected: Expected, definition: Definition | None) -> str:
-    """The image of the container that is deployed; empty: not known."""
+def _get_live_image(expected: Expected, definition: Definition | None) -> str:
+    """Return the image of the container that deployments update, or an empty string if that
+    container isn't found."""
     container = definition.deployed(expected) if definition else None
     return container.image if container else ""
 
 
-def _digest(aws: Aws, repository: str, which: str, **where: str) -> str | None:
-    """Read the digest of an image that can be pulled. ``which``: its tag or ``sha256:…``."""
-    wanted = {"imageDigest" if which.startswith("sha256:") else "imageTag": which}
-    answer = aws("ecr").describe_images(repositoryName=repository, imageIds=[wanted], **where)
-    found = answer["imageDetails"]
-    if not found or is_archived(str(found[0].get("imageStatus") or "")):
+def _fetch_digest(
+    aws: Aws, repository: str, tag_or_digest: str, **request_options: str
+) -> str | None:
+    """Read an image's digest from ECR. Return ``None`` if the image isn't listed, or is archived
+    and so can't be pulled."""
+    image_id = {"imageDigest" if tag_or_digest.startswith("sha256:") else "imageTag": tag_or_digest}
+    response = aws("ecr").describe_images(
+        repositoryName=repository, imageIds=[image_id], **request_options
+    )
+    details = response["imageDetails"]
+    if not details or is_archived(str(details[0].get("imageStatus") or "")):
         return None
-    return str(found[0]["imageDigest"])
+    return str(details[0]["imageDigest"])
 
 
 @query("codebuild:BatchGetProjects")
@@ -105,27 +128,32 @@ def read_project(aws: Aws) -> Project | None:
     """Read the build project, if one is configured."""
     if not aws.expected.configuration.build.repository:
         return None
-    found = aws("codebuild").batch_get_projects(names=[aws.expected.names.project])["projects"]
-    if not found:
+    projects = aws("codebuild").batch_get_projects(names=[aws.expected.names.project])["projects"]
+    if not projects:
         return None
-    is_arm = found[0].get("environment", {}).get("type", "").startswith("ARM_")
-    return Project(str(found[0]["source"].get("location") or ""), ARM64 if is_arm else X86_64)
+    is_arm = projects[0].get("environment", {}).get("type", "").startswith("ARM_")
+    return Project(str(projects[0]["source"].get("location") or ""), ARM64 if is_arm else X86_64)
 
 
 @check("images")
 def check_images(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check that the repository has immutable tags, the first image, and the image that serves."""
+    """Check that the service's ECR repository exists and has immutable tags, and that the first and
+    live images are available.
+
+    An adopted service needs no repository of its own if its images come from one in
+    ``images.allow``.
+    """
     name, tag = expected.names.repository, expected.service.image_tag
     fix = f"aws ecr create-repository --repository-name {name} --image-tag-mutability IMMUTABLE"
-    if facts[read_repository].absent and _needs_none(expected, facts):
+    if facts[read_repository].absent and _is_own_repository_optional(expected, facts):
         checks.not_applicable(
             "images come from the repositories in [images] allow", "repository", "tags"
         )
-        _live(checks, expected, facts, "")
+        _check_live_image(checks, expected, facts, "")
         return
-    if facts[read_repository].absent and (where := _source(expected, facts)):
-        allow = f'set [images] allow = ["{where}"]'
-        fix = f"the running image comes from {where}. Either {allow}, or run `{fix}`"
+    if facts[read_repository].absent and (source_repository := _source(expected, facts)):
+        allow_advice = f'set [images] allow = ["{source_repository}"]'
+        fix = f"the running image comes from {source_repository}. Either {allow_advice}, or run `{fix}`"
         if expected.in_place and not expected.configuration.build.repository:
             checks.warn(
                 "repository",
@@ -138,32 +166,32 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         commands = _list_push_commands(expected, facts)
         fix = "create the repository and push the first image"
         checks.fail("repository", f"ECR repository {name} not found", fix, (commands, ()))
-        found = None
+        own_repository = None
     else:
-        found = checks.value(
+        own_repository = checks.value(
             facts[read_repository], "repository", f"ECR repository {name} not found", fix
         )
-    if found is None:
-        why = because("the ECR repository is missing or unreadable")
-        checks.skip(why, "tags", "first image", _LIVE, _ALLOWED)
+    if own_repository is None:
+        reason = because("the ECR repository is missing or unreadable")
+        checks.skip(reason, "tags", "first image", _LIVE_IMAGE_CHECK, _ALLOWED_IMAGE_CHECK)
         return
-    checks.ok("repository", found.uri)
-    _tags(checks, expected, facts, found)
+    checks.ok("repository", own_repository.uri)
+    _check_tag_immutability(checks, expected, facts, own_repository)
     if facts[read_first_image].absent and facts[read_service].value is not None:
-        why = (
+        reason = (
             f"tag {tag} (service.image_tag) no longer exists, but is only needed to create a new "
             "stack"
         )
-        checks.not_applicable(why, "first image")
+        checks.not_applicable(reason, "first image")
     elif facts[read_first_image].absent:
-        fix = f"push {found.uri}:{tag}, or correct service.image_tag"
+        fix = f"push {own_repository.uri}:{tag}, or correct service.image_tag"
         commands = _list_push_commands(expected, facts)
         checks.fail("first image", f"image tag {tag} not found", fix, (commands, ()))
     elif digest := facts[read_first_image].value:
         checks.ok("first image", f"{tag} is {digest}")
     else:
         checks.skip(facts[read_first_image].unknown, "first image")
-    _live(checks, expected, facts, found.uri)
+    _check_live_image(checks, expected, facts, own_repository.uri)
 
 
 def _list_push_commands(expected: Expected, facts: Facts) -> tuple[str, ...]:
@@ -184,19 +212,33 @@ def _list_push_commands(expected: Expected, facts: Facts) -> tuple[str, ...]:
     return (f"{create} {options}", *push) if facts[read_repository].absent else push
 
 
-def _tags(checks: Checklist, expected: Expected, facts: Facts, found: Repository) -> None:
-    """Check that no push can change the image that serves, or that will serve first."""
-    image = _image(expected, facts[read_definition].value)
+def _check_tag_immutability(
+    checks: Checklist, expected: Expected, facts: Facts, own_repository: Repository
+) -> None:
+    """Check that a push can't overwrite the live image, or the first image if nothing runs yet.
+
+    The repository must be immutable, with no exception for the image's tag. Exceptions don't matter
+    for an image that is pinned by digest or comes from another repository.
+    """
+    image = _get_live_image(expected, facts[read_definition].value)
     tag = expected.service.image_tag
     if image:
-        is_ours = repository_of(image) == repository_of(found.uri)
-        tag = with_tag(image).rpartition(":")[2] if is_ours and not digest_of(image) else ""
-    moves = bool(tag) and is_mutable(tag, "IMMUTABLE_WITH_EXCLUSION", found.excepted)
-    seen = f"immutable, except for {tag}, which the service runs" if moves else "immutable"
+        is_in_own_repository = repository_of(image) == repository_of(own_repository.uri)
+        tag = (
+            with_tag(image).rpartition(":")[2]
+            if is_in_own_repository and not digest_of(image)
+            else ""
+        )
+    is_tag_excepted = bool(tag) and is_mutable(
+        tag, "IMMUTABLE_WITH_EXCLUSION", own_repository.excepted
+    )
+    finding = (
+        f"immutable, except for {tag}, which the service runs" if is_tag_excepted else "immutable"
+    )
     checks.advise(
-        found.immutable and not moves,
+        own_repository.immutable and not is_tag_excepted,
         "tags",
-        seen if found.immutable else "mutable",
+        finding if own_repository.immutable else "mutable",
         f"run `aws ecr put-image-tag-mutability --repository-name {expected.names.repository} "
         "--image-tag-mutability IMMUTABLE` so that tags can't be overwritten",
         lenient=expected.in_place and not expected.configuration.build.repository,
@@ -204,88 +246,108 @@ def _tags(checks: Checklist, expected: Expected, facts: Facts, found: Repository
 
 
 def _source(expected: Expected, facts: Facts) -> str:
-    """The repository of the image that serves an adopted service; empty: not known."""
-    image = _image(expected, facts[read_definition].value)
+    """Return the live image's repository, or an empty string if the service isn't adopted or its
+    image is unknown."""
+    image = _get_live_image(expected, facts[read_definition].value)
     return repository_of(image) if expected.adopt.service else ""
 
 
-def _needs_none(expected: Expected, facts: Facts) -> bool:
-    """Whether the service does without a repository of its own."""
-    described, where = expected.configuration, _source(expected, facts)
-    if not where or described.build.repository:
+def _is_own_repository_optional(expected: Expected, facts: Facts) -> bool:
+    """Whether the service is adopted, builds no images, and runs an image from a repository in
+    ``images.allow``."""
+    configuration, source_repository = expected.configuration, _source(expected, facts)
+    if not source_repository or configuration.build.repository:
         return False
-    return is_allowed(as_pulled(f"{where}:any"), "", described.images.allow)
+    return is_allowed(as_pulled(f"{source_repository}:any"), "", configuration.images.allow)
 
 
-def _live(checks: Checklist, expected: Expected, facts: Facts, own: str) -> None:
+def _check_live_image(
+    checks: Checklist, expected: Expected, facts: Facts, own_repository_uri: str
+) -> None:
+    """Check that the live image can still be pulled, and may be deployed again."""
     if facts[read_definition].value is None:
-        why = because("the current task definition is missing or unreadable")
-        checks.skip(why, _LIVE, _ALLOWED)
+        reason = because("the current task definition is missing or unreadable")
+        checks.skip(reason, _LIVE_IMAGE_CHECK, _ALLOWED_IMAGE_CHECK)
     else:
         fix = (
             "push the image again, or deploy a different one. Until then, ECS can't replace a "
             "stopped task"
         )
         missing = "the running image is archived or missing from its repository"
-        digest = checks.value(facts[read_live_image], _LIVE, missing, fix)
+        digest = checks.value(facts[read_live_image], _LIVE_IMAGE_CHECK, missing, fix)
         if digest is not None:
-            checks.ok(_LIVE, digest)
-        _allowed(checks, expected, facts[read_definition].required, own)
+            checks.ok(_LIVE_IMAGE_CHECK, digest)
+        _check_image_allowed(checks, expected, facts[read_definition].required, own_repository_uri)
 
 
-def _allowed(checks: Checklist, expected: Expected, definition: Definition, own: str) -> None:
-    """Whether the image that serves may be deployed again, as the canary or a rollback does."""
-    if not (image := _image(expected, definition)):
+def _check_image_allowed(
+    checks: Checklist, expected: Expected, definition: Definition, own_repository_uri: str
+) -> None:
+    """Check that the live image may be deployed again, as a rollback or the scheduled canary would
+    do.
+
+    The image's repository must be allowed. Unless the engine accepts any tag, the image must also
+    have a digest, or be in the service's own repository, where quorumshift can resolve its tag.
+    """
+    if not (image := _get_live_image(expected, definition)):
         checks.skip(
             because(f"the task definition has no container named {expected.service.container}"),
-            _ALLOWED,
+            _ALLOWED_IMAGE_CHECK,
         )
         return
-    pin = "register and deploy a revision that pins the image by digest (@sha256:…)"
-    any_tag = registry.engine(expected.configuration.deployment.engine).takes_any_tag
+    pin_advice = "register and deploy a revision that pins the image by digest (@sha256:…)"
+    accepts_any_tag = registry.engine(expected.configuration.deployment.engine).takes_any_tag
     try:
-        asked = as_pulled(with_tag(image) if any_tag else image)
+        reference = as_pulled(with_tag(image) if accepts_any_tag else image)
     except InvalidRequest as error:
-        checks.advise(False, _ALLOWED, str(error), pin, lenient=expected.in_place)
+        checks.advise(
+            False, _ALLOWED_IMAGE_CHECK, str(error), pin_advice, lenient=expected.in_place
+        )
         return
-    where, pinned = repository(asked), any_tag or bool(asked.digest) or is_own(asked, own)
-    if not is_allowed(asked, own, expected.configuration.images.allow):
-        seen = (
-            f"{where} isn't an allowed repository, so the running image can't be redeployed, even "
+    source_repository, is_resolvable = (
+        repository(reference),
+        accepts_any_tag or bool(reference.digest) or is_own(reference, own_repository_uri),
+    )
+    if not is_allowed(reference, own_repository_uri, expected.configuration.images.allow):
+        finding = (
+            f"{source_repository} isn't an allowed repository, so the running image can't be redeployed, even "
             "by the scheduled canary or `quorumshift rollback`"
         )
-        fix = f'set [images] allow = ["{where}"] in {expected.file} and {checks.redeploy}'
-        fix = fix if pinned else (f"{fix}. Then {pin}")
-        checks.advise(False, _ALLOWED, seen, fix, lenient=expected.in_place)
-    else:
-        seen = (f"the image comes from {where}") + (
-            "" if pinned else ", where quorumshift can't resolve its tag to a digest"
+        fix = (
+            f'set [images] allow = ["{source_repository}"] in {expected.file} and {checks.redeploy}'
         )
-        checks.require(pinned, _ALLOWED, seen, pin)
+        fix = fix if is_resolvable else (f"{fix}. Then {pin_advice}")
+        checks.advise(False, _ALLOWED_IMAGE_CHECK, finding, fix, lenient=expected.in_place)
+    else:
+        finding = (f"the image comes from {source_repository}") + (
+            "" if is_resolvable else ", where quorumshift can't resolve its tag to a digest"
+        )
+        checks.require(is_resolvable, _ALLOWED_IMAGE_CHECK, finding, pin_advice)
 
 
 @check("build")
 def check_build(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check that the build project builds the configured repository."""
-    wanted, project = expected.configuration.build.repository, expected.names.project
-    if not wanted:
+    """Check that the CodeBuild project builds the configured source repository. Skip the check if
+    the next stack update changes the project."""
+    configured_source, project = expected.configuration.build.repository, expected.names.project
+    if not configured_source:
         checks.not_applicable("build.repository is not set", "project")
         return
-    if why := expected.why_new(lambda keys: (keys.build.repository, keys.names.project)):
-        checks.skip(why, "project")
+    if reason := expected.why_new(lambda config: (config.build.repository, config.names.project)):
+        checks.skip(reason, "project")
         return
     missing = f"CodeBuild project {project} not found"
-    found = checks.value(
+    deployed_project = checks.value(
         facts[read_project], "project", missing, checks.redeploy, pending.deployment
     )
-    if found is not None:
+    if deployed_project is not None:
         checks.require(
-            found.source.removesuffix(".git") == wanted.removesuffix(".git"),
+            deployed_project.source.removesuffix(".git") == configured_source.removesuffix(".git"),
             "project",
-            f"{project} builds {found.source or 'nothing'}",
-            f"correct build.repository (currently {wanted}), or {checks.redeploy}",
+            f"{project} builds {deployed_project.source or 'nothing'}",
+            f"correct build.repository (currently {configured_source}), or {checks.redeploy}",
         )
 
 
@@ -301,26 +363,32 @@ def check_architecture(
     if definition is None:
         checks.skip(because("the current task definition is missing or unreadable"), name)
         return
-    tasks = read_architecture(definition.described)
-    if not tasks and _runs_on_fargate(facts):
-        tasks = X86_64
-    configured = expected.service.architecture
+    task_arch = read_architecture(definition.described)
+    if not task_arch and _runs_on_fargate(facts):
+        task_arch = X86_64  # Fargate's default
+    configured_arch = expected.service.architecture
     project = facts[read_project].value
-    is_changing = expected.why_new(lambda keys: keys.service.architecture)
-    builder = project.architecture if project and not is_changing else configured
-    if not tasks:
-        seen = f"{definition.short} has no runtimePlatform, and CodeBuild builds for {builder}"
-        checks.warn(name, seen, "check that service.architecture matches your container instances")
-    elif configured != tasks:
-        seen = f"the tasks run on {tasks}, but service.architecture is {configured}"
-        fix = f'set service.architecture = "{tasks}" in {expected.file} and {checks.redeploy}'
+    is_changing = expected.why_new(lambda config: config.service.architecture)
+    build_arch = project.architecture if project and not is_changing else configured_arch
+    if not task_arch:
+        finding = (
+            f"{definition.short} has no runtimePlatform, and CodeBuild builds for {build_arch}"
+        )
+        checks.warn(
+            name, finding, "check that service.architecture matches your container instances"
+        )
+    elif configured_arch != task_arch:
+        finding = f"the tasks run on {task_arch}, but service.architecture is {configured_arch}"
+        fix = f'set service.architecture = "{task_arch}" in {expected.file} and {checks.redeploy}'
         if expected.adopt.service:
-            checks.fail(name, seen, fix)
+            checks.fail(name, finding, fix)
         else:  # the key also sets the tasks' architecture, so this may be a planned move
-            checks.warn(name, seen, f"unless you are moving the tasks to {configured}, {fix}")
+            checks.warn(
+                name, finding, f"unless you are moving the tasks to {configured_arch}, {fix}"
+            )
     else:
-        seen = f"the tasks run on {tasks}, and CodeBuild builds for {builder}"
-        checks.require(builder == tasks, name, seen, checks.redeploy)
+        finding = f"the tasks run on {task_arch}, and CodeBuild builds for {build_arch}"
+        checks.require(build_arch == task_arch, name, finding, checks.redeploy)
 
 
 def _runs_on_fargate(facts: Facts) -> bool:

@@ -1,4 +1,4 @@
-"""Checks that the functions can decrypt the secrets that are under a key of the team's own."""
+"""Checks that the Lambda functions can decrypt secrets that use a customer managed KMS key."""
 
 from __future__ import annotations
 
@@ -15,8 +15,12 @@ from quorumshift.doctor.queries import Aws, Facts, look_up, query_each, read_ide
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """A KMS key. ``state``: such as ``Enabled``. ``delegates``: its policy lets the policies of the
-    account's roles decide who decrypts (AWS KMS Developer Guide, "Default key policy")."""
+    """A KMS key.
+
+    ``state``: the key state, such as ``Enabled``.
+    ``delegates``: the key policy lets the account's IAM policies decide who can decrypt (AWS KMS
+    Developer Guide, "Default key policy").
+    """
 
     id: str
     state: str
@@ -25,42 +29,57 @@ class Key:
 
 @query_each("secretsmanager:DescribeSecret", "kms:DescribeKey", "kms:GetKeyPolicy")
 def read_keys(aws: Aws) -> Mapping[str, QueryResult[Key]]:
-    """Read the key of each secret that a function reads, unless that is AWS's own."""
-    keys = aws.expected.configuration
-    secrets = filter(None, (*keys.secrets_of_functions, keys.notifications.slack_secret))
+    """Read the customer managed key, if any, of each secret that a Lambda function reads."""
+    configuration = aws.expected.configuration
+    secrets = filter(
+        None, (*configuration.secrets_of_functions, configuration.notifications.slack_secret)
+    )
     return aws.each(
-        lambda _, name: look_up(lambda: _key_of(aws, name), "ResourceNotFoundException"), secrets
+        lambda _, name: look_up(lambda: _fetch_secret_key(aws, name), "ResourceNotFoundException"),
+        secrets,
     )
 
 
-def _key_of(aws: Aws, secret: str) -> Key | None:
-    if not (name := aws("secretsmanager").describe_secret(SecretId=secret).get("KmsKeyId")):
+def _fetch_secret_key(aws: Aws, secret: str) -> Key | None:
+    """Read the KMS key that encrypts a secret. Return ``None`` if AWS manages the key."""
+    if not (key_id := aws("secretsmanager").describe_secret(SecretId=secret).get("KmsKeyId")):
         return None
-    key = aws("kms").describe_key(KeyId=name)["KeyMetadata"]
+    key = aws("kms").describe_key(KeyId=key_id)["KeyMetadata"]
     if key.get("KeyManager") == "AWS":
         return None
     policy = json.loads(aws("kms").get_key_policy(KeyId=key["Arn"], PolicyName="default")["Policy"])
     account = aws[read_identity].required.account
-    delegates = any(_delegates(one, account) for one in _list(policy["Statement"]))
+    delegates = any(
+        _allows_account_to_decrypt(statement, account) for statement in _list(policy["Statement"])
+    )
     return Key(key["KeyId"], key["KeyState"], delegates)
 
 
-def _delegates(statement: Mapping[str, Any], account: str) -> bool:
+def _allows_account_to_decrypt(statement: Mapping[str, Any], account: str) -> bool:
+    """Whether a key policy statement grants ``kms:Decrypt`` to the whole account, or to
+    everyone."""
     principal = statement.get("Principal", {})
-    named = _list(principal.get("AWS", [])) if isinstance(principal, dict) else [principal]
-    everybody = any(one in ("*", account) or one.endswith(f":{account}:root") for one in named)
+    principals = _list(principal.get("AWS", [])) if isinstance(principal, dict) else [principal]
+    covers_account = any(
+        name in ("*", account) or name.endswith(f":{account}:root") for name in principals
+    )
     actions = _list(statement.get("Action", "*"))
-    decrypts = any(fnmatch.fnmatchcase("kms:decrypt", one.lower()) for one in actions)
-    return statement["Effect"] == "Allow" and everybody and decrypts
+    covers_decrypt = any(fnmatch.fnmatchcase("kms:decrypt", pattern.lower()) for pattern in actions)
+    return statement["Effect"] == "Allow" and covers_account and covers_decrypt
 
 
 def _list(value: Any) -> list[Any]:
+    """Normalise a policy element, which may be a single value or a list."""
     return value if isinstance(value, list) else [value]
 
 
 @check("secrets")
 def check_keys(checks: Checklist, _: Expected, facts: Facts, pending: PendingStacks) -> None:
-    """Check each such key. Once the functions' roles exist, its policy may name them."""
+    """Check that each customer managed key is enabled, and lets the account's roles decrypt.
+
+    Once the stack exists, a missing account-wide grant is only a warning, because the key policy
+    may name the functions' roles directly.
+    """
     for secret, fact in facts[read_keys].items():
         name, key = f"key of {secret.rpartition(':secret:')[2]}", fact.value
         if fact.unknown:
@@ -68,11 +87,13 @@ def check_keys(checks: Checklist, _: Expected, facts: Facts, pending: PendingSta
         elif key and key.state != "Enabled":
             checks.fail(name, f"{key.id} is {key.state}", "ask the KMS key's owner to enable it")
         elif key and not key.delegates:
-            seen = f"the policy for KMS key {key.id} doesn't allow this account's roles to decrypt"
+            finding = (
+                f"the policy for KMS key {key.id} doesn't allow this account's roles to decrypt"
+            )
             fix = (
                 "in the key policy, grant kms:Decrypt to the account, with a kms:ViaService "
                 "condition for Secrets Manager"
             )
-            checks.advise(False, name, seen, fix, lenient=not pending.deployment)
+            checks.advise(False, name, finding, fix, lenient=not pending.deployment)
         elif key:
             checks.ok(name, f"the Lambda functions' roles can decrypt with KMS key {key.id}")

@@ -1,4 +1,8 @@
-"""Recognises static members by their container. In one service they would count as managed."""
+"""Detects static membership from a container's settings.
+
+If one ECS service runs all nodes, the guard assumes managed membership, which would be wrong for
+such a cluster.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +18,15 @@ FIX = (
 
 
 def why_static(dialect: str, variables: Mapping[str, str], command: str) -> str:
-    """Say what fixes a node's id or its member list; empty: nothing that ECS shows. An option
-    whose value a shell computes may differ for each task."""
+    """Return a warning if the container hard-codes its node ID or member list, or else an empty
+    string.
+
+    A command-line option overrides a variable. A value that a shell computes doesn't count, because
+    it may differ for each task.
+    """
     for setting in registry.server_kind(dialect).static_settings:
-        given = re.search(rf"(?<!\S){re.escape(setting)}[= ]+(\S+)", command)
-        value = given[1] if given else variables.get(setting, "")
+        option = re.search(rf"(?<!\S){re.escape(setting)}[= ]+(\S+)", command)
+        value = option[1] if option else variables.get(setting, "")
         if value and not re.search(r"[$`{]", value):
             return (
                 f"{setting} is hard-coded, which suggests static membership, but the guard would "

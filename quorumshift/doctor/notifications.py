@@ -1,4 +1,9 @@
-"""Checks that somebody receives the notifications, and that the canary is scheduled."""
+"""Checks that someone receives the notifications, and that the scheduled canary deployment is set
+up.
+
+``expected.why_new(setting)`` returns a reason to skip a check if the next stack update changes that
+setting, and otherwise an empty string.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 
-_UNHEARD = "no one would be alerted to a rollback or a lost quorum in production"
+_NO_RECIPIENT_WARNING = "no one would be alerted to a rollback or a lost quorum in production"
 _ADD_RECIPIENT = (
     "set notifications.email or notifications.slack_secret, or subscribe to the SNS topic"
 )
@@ -17,7 +22,7 @@ _ADD_RECIPIENT = (
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """The number of confirmed and of pending subscriptions of the topic."""
+    """The SNS topic's numbers of confirmed and pending subscriptions, and its KMS key, if any."""
 
     confirmed: int
     pending: int
@@ -39,12 +44,16 @@ class Canary:
     absent=["NotFound", "NotFoundException"],
 )
 def read_topic(aws: Aws) -> Topic:
-    """Count the topic's subscriptions. One without an ARN was not confirmed yet (Amazon SNS API
-    Reference, "ListSubscriptionsByTopic")."""
+    """Read the topic's KMS key and count its subscriptions. A subscription has no ARN until it's
+    confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
     sns, arn = aws("sns"), aws[read_identity].required.arn_of("sns", aws.expected.names.topic)
     key = sns.get_topic_attributes(TopicArn=arn).get("Attributes", {}).get("KmsMasterKeyId", "")
-    found = paginate(sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn)
-    confirmed = [str(one["SubscriptionArn"]).startswith("arn:") for one in found]
+    subscriptions = paginate(
+        sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn
+    )
+    confirmed = [
+        str(subscription["SubscriptionArn"]).startswith("arn:") for subscription in subscriptions
+    ]
     return Topic(confirmed.count(True), confirmed.count(False), key)
 
 
@@ -53,44 +62,53 @@ def read_schedule(aws: Aws) -> Canary | None:
     """Read the canary's schedule, if it is configured."""
     if not aws.expected.configuration.schedule.enabled:
         return None
-    found = aws("scheduler").get_schedule(Name=aws.expected.names.canary)
-    enabled = found["State"] == "ENABLED"
-    return Canary(enabled, str(found["ScheduleExpression"]), found["Target"]["Arn"])
+    response = aws("scheduler").get_schedule(Name=aws.expected.names.canary)
+    enabled = response["State"] == "ENABLED"
+    return Canary(enabled, str(response["ScheduleExpression"]), response["Target"]["Arn"])
 
 
 @check("notifications")
 def check_notifications(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check that the topic has a confirmed subscription."""
+    """Check that the SNS topic exists, that alarms can publish to it, and that it has a confirmed
+    subscription.
+
+    Having only unconfirmed recipients is a failure. Having none at all is a warning in production,
+    and a SKIP elsewhere.
+    """
     missing = f"SNS topic {expected.names.topic} not found"
-    not_yet = ""
+    pending_reason = ""
     if expected.configuration.notifications.topic:
         fix = "create the topic in this account and region, or correct notifications.topic"
         topic = checks.value(facts[read_topic], "topic", missing, fix)
     else:
-        not_yet = pending.deployment or expected.why_new(lambda keys: keys.names.topic)
-        topic = checks.value(facts[read_topic], "topic", missing, checks.redeploy, not_yet)
-    if not_yet and facts[read_topic].absent and _lacks_recipient(expected, not_yet):
-        checks.warn("subscriptions", _UNHEARD, _ADD_RECIPIENT)
+        pending_reason = pending.deployment or expected.why_new(lambda config: config.names.topic)
+        topic = checks.value(facts[read_topic], "topic", missing, checks.redeploy, pending_reason)
+    if pending_reason and facts[read_topic].absent and _lacks_recipient(expected, pending_reason):
+        checks.warn("subscriptions", _NO_RECIPIENT_WARNING, _ADD_RECIPIENT)
         return
     if topic is None:
-        checks.skip(not_yet or because("the SNS topic is missing or unreadable"), "subscriptions")
+        checks.skip(
+            pending_reason or because("the SNS topic is missing or unreadable"), "subscriptions"
+        )
         return
     if topic.key.endswith("alias/aws/sns"):
-        seen = (
+        finding = (
             f"{expected.names.topic} is encrypted with the AWS managed key for SNS, so CloudWatch "
             "alarms can't publish to it"
         )
         checks.fail(
-            "topic", seen, "encrypt the topic with a KMS key that cloudwatch.amazonaws.com can use"
+            "topic",
+            finding,
+            "encrypt the topic with a KMS key that cloudwatch.amazonaws.com can use",
         )
     else:
         checks.ok("topic", expected.names.topic)
-    name, seen = "subscriptions", f"{topic.confirmed} confirmed, {topic.pending} pending"
+    name, finding = "subscriptions", f"{topic.confirmed} confirmed, {topic.pending} pending"
     email = expected.configuration.notifications.email
-    subscribes = email and expected.why_new(lambda keys: keys.notifications.email)
-    if subscribes and not topic.confirmed:
+    update_adds_email = email and expected.why_new(lambda config: config.notifications.email)
+    if update_adds_email and not topic.confirmed:
         checks.skip(f"after the stack update, confirm the subscription email sent to {email}", name)
     elif topic.confirmed or topic.pending or email:
         effect = "" if topic.confirmed else (", so no one receives notifications")
@@ -98,9 +116,9 @@ def check_notifications(
             f"follow the link in the confirmation email sent to {email or 'the subscriber'}, or "
             "subscribe to the topic"
         )
-        checks.require(topic.confirmed > 0, name, f"{seen}{effect}", fix)
+        checks.require(topic.confirmed > 0, name, f"{finding}{effect}", fix)
     elif _lacks_recipient(expected, pending.deployment):
-        checks.warn(name, _UNHEARD, _ADD_RECIPIENT)
+        checks.warn(name, _NO_RECIPIENT_WARNING, _ADD_RECIPIENT)
     else:
         checks.skip(
             "no one receives notifications, because the topic has no subscriptions and "
@@ -109,11 +127,17 @@ def check_notifications(
         )
 
 
-def _lacks_recipient(expected: Expected, not_yet: str) -> bool:
-    """Whether this is production, and the next stack update won't add a subscriber either."""
-    keys = expected.configuration.notifications
-    is_pending = not_yet or expected.why_new(lambda keys: keys.notifications.slack_secret)
-    will_subscribe = is_pending and (keys.email or keys.slack_secret)
+def _lacks_recipient(expected: Expected, pending_reason: str) -> bool:
+    """Whether a topic without subscribers deserves a warning: this is production (``is_kept``), and
+    the next stack update won't add a subscriber.
+
+    ``pending_reason`` is non-empty if the topic or its stack has yet to be created.
+    """
+    notifications = expected.configuration.notifications
+    is_pending = pending_reason or expected.why_new(
+        lambda config: config.notifications.slack_secret
+    )
+    will_subscribe = is_pending and (notifications.email or notifications.slack_secret)
     return expected.configuration.environment.is_kept and not will_subscribe
 
 
@@ -126,9 +150,11 @@ def check_schedule(
         checks.not_applicable("schedule.enabled is false", "canary")
         return
     missing = f"schedule {expected.names.canary} not found"
-    not_yet = pending.deployment or expected.why_new(lambda keys: keys.schedule.enabled)
-    found = checks.value(facts[read_schedule], "canary", missing, checks.redeploy, not_yet)
-    if found is not None and not found.enabled:
+    pending_reason = pending.deployment or expected.why_new(lambda config: config.schedule.enabled)
+    schedule = checks.value(
+        facts[read_schedule], "canary", missing, checks.redeploy, pending_reason
+    )
+    if schedule is not None and not schedule.enabled:
         checks.skip("the schedule is disabled in AWS, although schedule.enabled is true", "canary")
-    elif found is not None:
-        checks.ok("canary", found.expression)
+    elif schedule is not None:
+        checks.ok("canary", schedule.expression)

@@ -1,5 +1,11 @@
-"""Checks the Raft cluster: whether it could hand over its votes now (the group ``Raft``), and
-whether its quorum survives the loss of a zone, Fargate Spot, rebalancing and scaling (``voters``).
+"""Checks the Raft cluster.
+
+The ``Raft`` group checks whether the cluster could be deployed now. The ``voters`` group checks
+whether its quorum survives a zone outage, Fargate Spot interruptions, rebalancing and scaling.
+
+*Observe* is the Lambda function that queries the nodes. ``expected.per_node`` means that each node
+has its own ECS service. ``expected.in_place`` means that quorumshift only guards the service, which
+its owner deploys.
 """
 
 from __future__ import annotations
@@ -35,13 +41,20 @@ from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, as
 from quorumshift.domain.text import counted
 from quorumshift.report.forecast import Objective, imagine_green
 
-_ANSWERS, _LIST, _HEALTH, _HANDOVER = "every node answers", "member list", "health", "handover"
-_ZONES, _SPOT, _REBALANCING, _FEWEST = "zones", "Spot", "rebalancing", "fewest tasks"
+_RESPONSE_CHECK = "every node answers"
+_MEMBER_LIST_CHECK = "member list"
+_HEALTH_CHECK = "health"
+_HANDOVER_CHECK = "handover"
+_ZONES_CHECK = "zones"
+_SPOT_CHECK = "Spot"
+_REBALANCING_CHECK = "rebalancing"
+_MIN_TASKS_CHECK = "fewest tasks"
 
 
 @query("lambda:InvokeFunction", absent=["ResourceNotFoundException"])
 def _invoke_observe(aws: Aws) -> ClusterState | str:
-    """Return what the function Observe reports, or how it failed."""
+    """Invoke Observe, and return the cluster's state, or the error message if Observe ran and
+    failed."""
     try:
         return aws.observe.look(aws[read_active].value or None)
     except ObservationFailed as error:
@@ -52,44 +65,49 @@ def _invoke_observe(aws: Aws) -> ClusterState | str:
 
 @query()
 def read_observation(aws: Aws) -> ClusterState | None:
-    """Observe the cluster once, through the function Observe."""
-    found = aws[_invoke_observe].unwrap()
-    return None if isinstance(found, str) else found
+    """Return the cluster's state as Observe reported it, or ``None`` if Observe is missing or
+    failed."""
+    state_or_error = aws[_invoke_observe].unwrap()
+    return None if isinstance(state_or_error, str) else state_or_error
 
 
 @query()
 def read_failure(aws: Aws) -> str | None:
-    """Read how the function Observe failed, if it was invoked and did."""
-    found = aws[_invoke_observe].value
-    return found if isinstance(found, str) else None
+    """Return Observe's error message if it ran and failed, or else ``None``."""
+    state_or_error = aws[_invoke_observe].value
+    return state_or_error if isinstance(state_or_error, str) else None
 
 
 @query("s3:GetBucketPublicAccessBlock", absent=["NoSuchBucket"])
 def read_snapshots(aws: Aws) -> bool | None:
-    """Read whether the bucket for snapshots blocks public access. S3 itself encrypts every new
-    object (Amazon S3 User Guide, "Protecting data with server-side encryption")."""
+    """Read whether the snapshot bucket blocks all public access.
+
+    Encryption needs no check, because S3 encrypts every new object (Amazon S3 User Guide,
+    "Protecting data with server-side encryption").
+    """
     observe = aws[read_functions][aws.expected.observe].value
     if observe is None or not observe.snapshots:
         return None
     try:
-        found = aws("s3").get_public_access_block(Bucket=observe.snapshots)
+        response = aws("s3").get_public_access_block(Bucket=observe.snapshots)
     except ClientError as error:
         if aws_error_code(error) == "NoSuchPublicAccessBlockConfiguration":
             return False
         raise
-    return all(found["PublicAccessBlockConfiguration"].values())
+    return all(response["PublicAccessBlockConfiguration"].values())
 
 
 @query("application-autoscaling:DescribeScalableTargets", per_service=True)
 def read_scaling(aws: Aws) -> int | None:
-    """Read the service's minimum capacity in auto scaling; absent if it does not scale."""
+    """Read the service's auto scaling minimum, or ``None`` if it doesn't use auto scaling."""
     cluster, service = aws.expected.names.cluster, aws.expected.ecs_service
     return ServiceScaling(aws("application-autoscaling"), cluster, service).fewest_tasks()
 
 
 @query("application-autoscaling:DescribeScheduledActions", per_service=True)
 def read_scheduled(aws: Aws) -> Mapping[str, int]:
-    """Read the lowest limit that each scheduled scaling action sets, if it may still run."""
+    """Map each scheduled scaling action that may still run to the lowest capacity limit that it
+    sets."""
     actions = paginate(
         aws("application-autoscaling").describe_scheduled_actions,
         "ScheduledActions",
@@ -98,14 +116,15 @@ def read_scheduled(aws: Aws) -> Mapping[str, int]:
         ResourceId=f"service/{aws.expected.names.cluster}/{aws.expected.ecs_service}",
     )
     return {
-        str(one["ScheduledActionName"]): min(one["ScalableTargetAction"].values())
-        for one in actions
-        if one.get("ScalableTargetAction") and not _is_over(one)
+        str(action["ScheduledActionName"]): min(action["ScalableTargetAction"].values())
+        for action in actions
+        if action.get("ScalableTargetAction") and not _is_over(action)
     }
 
 
 def _is_over(action: Mapping[str, Any]) -> bool:
-    """Whether a scheduled action is past. ``at(…)`` is in local time, so allow one more day."""
+    """Whether a scheduled action will never run again. A one-time ``at(…)`` schedule is in local
+    time, so it gets an extra day."""
     now, schedule = datetime.now(UTC), str(action["Schedule"])
     if schedule.startswith("at("):
         return schedule < f"at({now - timedelta(days=1):%Y-%m-%dT%H:%M:%S})"
@@ -114,19 +133,30 @@ def _is_over(action: Mapping[str, Any]) -> bool:
 
 @check("Raft")
 def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks) -> None:
-    """Judge one observation of the cluster as a deployment would judge it."""
+    """Check that the nodes respond, that a deployment could start, and that the voters are
+    protected.
+
+    The engine's health checks are skipped during a deployment. This also checks the snapshot
+    bucket, and fails if the operator hasn't confirmed a guessed server type.
+    """
     if expected.raft.guessed:
-        can_try = registry.server_kind(expected.raft.dialect).is_called(expected.configuration)
-        how = "with `quorumshift raft check`" if can_try else ("against the server's documentation")
-        fix = f"verify the [raft] settings {how}, then remove raft.guessed"
+        can_query_nodes = registry.server_kind(expected.raft.dialect).is_called(
+            expected.configuration
+        )
+        method = (
+            "with `quorumshift raft check`"
+            if can_query_nodes
+            else ("against the server's documentation")
+        )
+        fix = f"verify the [raft] settings {method}, then remove raft.guessed"
         checks.fail(
             "guess", "`init` guessed the server type, and you haven't confirmed it yet", fix
         )
     if expected.raft.snapshot_days:
-        added = expected.why_new(lambda keys: bool(keys.raft.snapshot_days))
-        _snapshots(checks, facts, pending.deployment or added)
-    seen = facts[read_observation].value
-    judged = expected.engine.judged
+        new_bucket_reason = expected.why_new(lambda config: bool(config.raft.snapshot_days))
+        _check_snapshot_bucket(checks, facts, pending.deployment or new_bucket_reason)
+    state = facts[read_observation].value
+    engine_check_names = expected.engine.judged
     if failure := facts[read_failure].value:
         checks.fail(
             "look",
@@ -134,65 +164,82 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
             "check the Observe Lambda function's log. If it couldn't reach any node, check the "
             "security groups",
         )
-    if seen is None:
+    if state is None:
         observe = facts[read_functions].get(expected.observe)
-        missing = observe is None or observe.value is None
-        why = pending.deployment or facts[read_observation].unknown
-        why = why or because(
+        is_missing = observe is None or observe.value is None
+        reason = pending.deployment or facts[read_observation].unknown
+        reason = reason or because(
             "the Observe Lambda function doesn't exist"
-            if missing
+            if is_missing
             else "the Observe Lambda function failed"
         )
-        checks.skip(why, _ANSWERS, _LIST, *judged)
+        checks.skip(reason, _RESPONSE_CHECK, _MEMBER_LIST_CHECK, *engine_check_names)
         return
-    if not seen.cluster.nodes:
+    if not state.cluster.nodes:
         checks.fail(
-            _ANSWERS, "no nodes were found", "resolve the ECS service problems reported above first"
+            _RESPONSE_CHECK,
+            "no nodes were found",
+            "resolve the ECS service problems reported above first",
         )
-        checks.skip(because("no nodes were found"), _LIST, *judged)
+        checks.skip(because("no nodes were found"), _MEMBER_LIST_CHECK, *engine_check_names)
         return
-    running = facts[read_active].value or seen.busy
-    moving = (
-        because(f"deployment {running} is in progress (see `quorumshift plan`)") if running else ""
+    deployment_id = facts[read_active].value or state.busy
+    busy_reason = (
+        because(f"deployment {deployment_id} is in progress (see `quorumshift plan`)")
+        if deployment_id
+        else ""
     )
-    check_nodes(checks, seen.cluster, registry.server_kind(expected.raft.dialect).manual, moving)
-    if moving:
-        checks.skip(moving, *judged)
+    check_nodes(
+        checks, state.cluster, registry.server_kind(expected.raft.dialect).manual, busy_reason
+    )
+    if busy_reason:
+        checks.skip(busy_reason, *engine_check_names)
     else:
-        expected.engine.judge_cluster(checks, expected, seen.cluster)
-    _guard(checks, seen, expected.raft.policy)
+        expected.engine.judge_cluster(checks, expected, state.cluster)
+    _check_protection_gaps(checks, state, expected.raft.policy)
 
 
-def _guard(checks: Checklist, seen: ClusterState, policy: Policy) -> None:
-    """Add a FAIL for each gap in the quorum's guard that the member list has not shown already."""
-    for gap in find_gaps(seen.cluster, as_deployed(policy, seen), seen.unguarded):
+def _check_protection_gaps(checks: Checklist, state: ClusterState, policy: Policy) -> None:
+    """Add a FAIL for each gap in the quorum's protection, except those that the member list check
+    already reports."""
+    for gap in find_gaps(state.cluster, as_deployed(policy, state), state.unguarded):
         if gap.code not in (QUORUM_LOST, MEMBERSHIP_UNKNOWN):
             checks.fail("guard", gap.cause, gap.advice)
 
 
-def _snapshots(checks: Checklist, facts: Facts, not_yet: str) -> None:
+def _check_snapshot_bucket(checks: Checklist, facts: Facts, pending_reason: str) -> None:
+    """Check that the snapshot bucket exists and blocks public access."""
     name, missing = "bucket for snapshots", ("S3 bucket not found")
-    closed = checks.value(facts[read_snapshots], name, missing, checks.redeploy, not_yet)
-    if closed is not None:
-        seen = ("public access is blocked") if closed else ("public access is not fully blocked")
+    is_private = checks.value(facts[read_snapshots], name, missing, checks.redeploy, pending_reason)
+    if is_private is not None:
+        finding = (
+            ("public access is blocked") if is_private else ("public access is not fully blocked")
+        )
         checks.require(
-            closed, name, seen, "turn on Block Public Access for the bucket in the S3 console"
+            is_private,
+            name,
+            finding,
+            "turn on Block Public Access for the bucket in the S3 console",
         )
 
 
 def check_nodes(
-    checks: Checklist, cluster: ClusterObservation, manual: str, moving: str = ""
+    checks: Checklist, cluster: ClusterObservation, manual: str, busy_reason: str = ""
 ) -> None:
-    """Check that every node answers, and that the member list is confirmed. ``manual``: the server
-    kind's page. ``moving``: why a node may be unreachable for a moment; empty: none may."""
+    """Check that every member responds and that the member list is confirmed, and report any
+    warnings about the server's settings.
+
+    ``manual`` is the server kind's page in the manual. If ``busy_reason`` explains why a node may
+    be briefly unreachable, such a node causes a SKIP instead of a FAIL.
+    """
     members = [node for node in cluster.nodes if node.raft_id is not None]
     unreachable = [node.address for node in members if node.report is None]
     non_members = len(cluster.nodes) - len(members)
-    also = (f"; non-member tasks: {non_members}") if non_members else ""
-    if unreachable and moving:
-        checks.skip(moving, _ANSWERS)
+    non_member_note = (f"; non-member tasks: {non_members}") if non_members else ""
+    if unreachable and busy_reason:
+        checks.skip(busy_reason, _RESPONSE_CHECK)
     else:
-        answers = (
+        finding = (
             f"{join_sorted(unreachable)} did not respond"
             if unreachable
             else f"all {len(members)} members responded"
@@ -200,35 +247,35 @@ def check_nodes(
         fix = (
             "restart the node. If its task is permanently gone, remove the member from the cluster"
         )
-        checks.require(not unreachable, _ANSWERS, answers + also, fix)
+        checks.require(not unreachable, _RESPONSE_CHECK, finding + non_member_note, fix)
     membership = cluster.membership.value
     if cluster.declared:
         checks.skip(
             "the guard checks each node's readiness instead, and doesn't compare the nodes' data",
-            _LIST,
+            _MEMBER_LIST_CHECK,
         )
     else:
         checks.require(
             cluster.membership is MemberListSource.CONFIRMED,
-            _LIST,
+            _MEMBER_LIST_CHECK,
             " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
             "if fewer than a quorum of voters respond, see docs/reference/recovery.md. If the "
             f"nodes respond without a member list, see {manual}",
         )
-    for seen, fix in cluster.warnings.items():
-        checks.warn("server settings", seen, fix)
+    for warning, fix in cluster.warnings.items():
+        checks.warn("server settings", warning, fix)
 
 
 def check_healthy(
     checks: Checklist, cluster: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
-    """Check that a deployment would begin."""
+    """Check that the cluster is healthy enough for a deployment to start."""
     verdict = assess(cluster, policy, dialect.limited_contract)
     fix = (
         "resolve the problem above. If an election is in progress, run `quorumshift verify` to "
         "wait for it"
     )
-    checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
+    checks.require(verdict.decision is Decision.PROCEED, _HEALTH_CHECK, verdict.sentence, fix)
 
 
 def check_health(
@@ -239,24 +286,24 @@ def check_health(
     *,
     path: bool = False,
 ) -> None:
-    """Check that a deployment would begin, and could hand over the votes. ``path``: name the
-    steps."""
+    """Check that a deployment could start, and that a handover to simulated green tasks can be
+    planned. With ``list_steps``, the result includes the handover's steps."""
     check_healthy(checks, cluster, dialect, policy)
-    imagined, _ = imagine_green(cluster, Colour.GREEN)
-    found = Objective(Colour.GREEN, dialect, policy).plan(imagined)
-    least = min((row.tolerance for row in found.path), default=None)
-    count = len(found.path) - 1
-    possible = found.decision is not PlanDecision.BLOCKED and count > 0
-    steps = (
-        f"possible in {count} step{'' if count == 1 else 's'}, with a minimum failure tolerance "
-        f"of {least}"
+    cluster_with_green, _ = imagine_green(cluster, Colour.GREEN)
+    plan = Objective(Colour.GREEN, dialect, policy).plan(cluster_with_green)
+    min_tolerance = min((row.tolerance for row in plan.path), default=None)
+    step_count = len(plan.path) - 1  # the first row is the starting state
+    possible = plan.decision is not PlanDecision.BLOCKED and step_count > 0
+    summary = (
+        f"possible in {step_count} step{'' if step_count == 1 else 's'}, with a minimum failure tolerance "
+        f"of {min_tolerance}"
     )
     if path:
-        steps += ": " + ", ".join(row.step.kind for row in found.path if row.step)
+        summary += ": " + ", ".join(row.step.kind for row in plan.path if row.step)
     checks.require(
         possible,
-        _HANDOVER,
-        steps if possible else found.sentence,
+        _HANDOVER_CHECK,
+        summary if possible else plan.sentence,
         "resolve the problem above. Run `quorumshift plan` for details",
     )
 
@@ -265,71 +312,77 @@ def check_health(
 def check_voters(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check what can cost the quorum between deployments."""
-    _zones(checks, facts, pending)
-    found = facts[read_service].value
-    if found is None:
-        why = (
+    """Check for risks to the quorum between deployments: voter placement, Fargate Spot, zone
+    rebalancing and auto scaling."""
+    _check_voter_placement(checks, facts, pending)
+    service = facts[read_service].value
+    if service is None:
+        reason = (
             pending.service
             or facts[read_service].unknown
             or because("the ECS service doesn't exist")
         )
-        checks.skip(why, _SPOT, _REBALANCING)
+        checks.skip(reason, _SPOT_CHECK, _REBALANCING_CHECK)
     elif expected.per_node:
-        _spot_per_node(checks, facts)
+        _check_spot_per_node(checks, facts)
     else:
-        _spot(checks, expected, found)
-        if not expected.in_place:  # there the votes are always locked, and the owner chooses
-            _rebalancing(checks, expected, found)
-    _fewest_tasks(checks, expected, facts)
-    _scheduled(checks, expected, facts)
+        _check_spot(checks, expected, service)
+        if not expected.in_place:  # a guard always locks the voters, so either setting is safe
+            _check_rebalancing(checks, expected, service)
+    _check_scaling_minimum(checks, expected, facts)
+    _check_scheduled_scaling(checks, expected, facts)
 
 
-def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
-    """Check that a quorum survives the loss of any one zone."""
-    seen = facts[read_observation].value
-    if seen is None:
-        checks.skip(pending.deployment or because("the member list could not be read"), _ZONES)
+def _check_voter_placement(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
+    """Check that a quorum survives the loss of any one Availability Zone or EC2 instance. A zone or
+    instance is *critical* if the other voters aren't a quorum."""
+    state = facts[read_observation].value
+    if state is None:
+        checks.skip(
+            pending.deployment or because("the member list could not be read"), _ZONES_CHECK
+        )
         return
-    running = facts[read_active].value or seen.busy
-    if running:
-        checks.skip(because(f"deployment {running} is replacing the voters"), _ZONES)
+    deployment_id = facts[read_active].value or state.busy
+    if deployment_id:
+        checks.skip(because(f"deployment {deployment_id} is replacing the voters"), _ZONES_CHECK)
         return
-    placed = [node for node in seen.cluster.voters if node.task]
-    if seen.cluster.declared or not placed or not all(node.zone for node in placed):
-        checks.skip(because("the voters' Availability Zones are unknown"), _ZONES)
+    voters = [node for node in state.cluster.voters if node.task]
+    if state.cluster.declared or not voters or not all(node.zone for node in voters):
+        checks.skip(because("the voters' Availability Zones are unknown"), _ZONES_CHECK)
         return
-    zones = Counter(node.zone for node in placed)
-    needed = quorum(len(placed))
-    crowded = [zone for zone, count in zones.items() if len(placed) - count < needed]
+    zones = Counter(node.zone for node in voters)
+    quorum_size = quorum(len(voters))
+    critical = [zone for zone, count in zones.items() if len(voters) - count < quorum_size]
     checks.require(
-        not crowded,
-        _ZONES,
+        not critical,
+        _ZONES_CHECK,
         ", ".join(f"{count} in {zone}" for zone, count in sorted(zones.items())),
-        f"an outage in {join_sorted(crowded)} would break the quorum. Use subnets in three zones, then "
+        f"an outage in {join_sorted(critical)} would break the quorum. Use subnets in three zones, then "
         "replace a voter in that zone (`quorumshift replace`) or redeploy",
     )
-    if instances := Counter(node.instance for node in placed if node.instance):
-        crowded = [one for one, count in instances.items() if len(placed) - count < needed]
+    if instances := Counter(node.instance for node in voters if node.instance):
+        critical = [
+            instance for instance, count in instances.items() if len(voters) - count < quorum_size
+        ]
         checks.require(
-            not crowded,
+            not critical,
             "instances",
-            f"{len(placed)} voters on {counted(len(instances), 'instance')}",
-            f"losing {join_sorted(crowded)} would break the quorum. Add an instance, then move a voter "
+            f"{len(voters)} voters on {counted(len(instances), 'instance')}",
+            f"losing {join_sorted(critical)} would break the quorum. Add an instance, then move a voter "
             "to it with `quorumshift replace`. The distinctInstance placement constraint keeps a "
             "service's tasks on separate instances",
         )
 
 
-def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
+def _check_spot(checks: Checklist, expected: Expected, service: ServiceFacts) -> None:
     """Check that a quorum survives if AWS reclaims all Spot capacity."""
-    providers = found.primary.providers if found.primary else found.providers
+    providers = service.primary.providers if service.primary else service.providers
     if not providers.get(SPOT):
-        checks.ok(_SPOT, "no tasks run on Fargate Spot")
+        checks.ok(_SPOT_CHECK, "no tasks run on Fargate Spot")
         return
-    base = found.primary.on_demand_base if found.primary else 0
-    wanted = expected.raft.policy.wanted_voters(found.desired)
-    voters = found.desired if wanted is None else wanted
+    base = service.primary.on_demand_base if service.primary else 0
+    configured_voters = expected.raft.policy.wanted_voters(service.desired)
+    voters = service.desired if configured_voters is None else configured_voters
     fix = (
         f"set the FARGATE base to {voters} in the service's capacity provider strategy"
         if expected.adopt.service
@@ -337,104 +390,111 @@ def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
     )
     checks.require(
         base >= quorum(voters),
-        _SPOT,
+        _SPOT_CHECK,
         f"the on-demand base is {base}, and a quorum needs {quorum(voters)} of {voters} voters",
         f"{fix}. AWS can reclaim all Spot capacity at once, and deployments don't change a "
         "service's capacity providers",
     )
 
 
-def _spot_per_node(checks: Checklist, facts: Facts) -> None:
-    """The same with one service for each node."""
-    services = {name: its[read_service].value for name, its in facts.services.items()}
+def _check_spot_per_node(checks: Checklist, facts: Facts) -> None:
+    """Check that a quorum of the single-node services keeps running if AWS reclaims all Spot
+    capacity. A service with an on-demand base never runs its only task on Spot."""
+    services = {
+        name: service_facts[read_service].value for name, service_facts in facts.services.items()
+    }
     on_spot = [
         name
-        for name, one in services.items()
-        if one and one.primary and one.primary.providers.get(SPOT)
-        if not one.primary.on_demand_base
+        for name, service in services.items()
+        if service and service.primary and service.primary.providers.get(SPOT)
+        if not service.primary.on_demand_base
     ]
-    needed = quorum(len(services))
+    quorum_size = quorum(len(services))
     checks.require(
-        len(services) - len(on_spot) >= needed,
-        _SPOT,
+        len(services) - len(on_spot) >= quorum_size,
+        _SPOT_CHECK,
         f"{join_sorted(on_spot)} may run on Fargate Spot"
         if on_spot
         else "no tasks run on Fargate Spot",
-        f"run at least {needed} services on On-Demand capacity, because AWS can reclaim all Spot "
+        f"run at least {quorum_size} services on On-Demand capacity, because AWS can reclaim all Spot "
         "capacity at once",
     )
 
 
-def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
-    """Check that zone rebalancing is on exactly if votes are locked: then ECS moves no voter."""
-    if not found.rebalancing:
-        checks.skip(because("ECS did not report the rebalancing setting"), _REBALANCING)
+def _check_rebalancing(checks: Checklist, expected: Expected, service: ServiceFacts) -> None:
+    """Check that zone rebalancing is enabled if voters stay locked between deployments, and
+    disabled otherwise, because ECS could then stop a voter."""
+    if not service.rebalancing:
+        checks.skip(because("ECS did not report the rebalancing setting"), _REBALANCING_CHECK)
         return
-    locked = expected.raft.reconcile
-    wanted = "ENABLED" if locked else "DISABLED"
+    voters_are_locked = expected.raft.reconcile
+    required_setting = "ENABLED" if voters_are_locked else "DISABLED"
     reason = (
         "Rebalancing spreads the tasks across zones again after an outage. It moves only "
         "non-voting tasks, because voters are locked"
-        if locked
+        if voters_are_locked
         else "With raft.reconcile = false, voters aren't locked, so rebalancing could stop them"
     )
     checks.require(
-        found.rebalancing == wanted,
-        _REBALANCING,
-        found.rebalancing,
+        service.rebalancing == required_setting,
+        _REBALANCING_CHECK,
+        service.rebalancing,
         f"run `aws ecs update-service {expected.cli_options} --availability-zone-rebalancing "
-        f"{wanted}`. {reason}",
+        f"{required_setting}`. {reason}",
     )
 
 
-def _least_tasks(expected: Expected) -> tuple[int, str]:
-    """How many tasks the service must keep, and why."""
-    least = expected.raft.minimum_voters if expected.configuration.counts_votes else 2
+def _get_min_tasks(expected: Expected) -> tuple[int, str]:
+    """Return the minimum number of tasks that the service must keep, and an explanation for the
+    report. A server without a voting quorum needs two."""
+    min_tasks = expected.raft.minimum_voters if expected.configuration.counts_votes else 2
     return (
         (1, "each node's service needs 1 task")
         if expected.per_node
-        else (least, f"raft.minimum_voters is {least}")
+        else (min_tasks, f"raft.minimum_voters is {min_tasks}")
     )
 
 
-def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    """Check that scaling in leaves at least as many tasks as desired voters."""
-    (least, rule), scaling = _least_tasks(expected), expected.configuration.scaling
-    fewest = facts[read_scaling].value
+def _check_scaling_minimum(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """Check that auto scaling can't go below the required number of tasks. If AWS has no scaling
+    target yet, use the configured minimum."""
+    (min_tasks, rule), scaling = _get_min_tasks(expected), expected.configuration.scaling
+    scaling_minimum = facts[read_scaling].value
     if facts[read_scaling].unknown:
-        checks.skip(facts[read_scaling].unknown, _FEWEST)
+        checks.skip(facts[read_scaling].unknown, _MIN_TASKS_CHECK)
         return
-    if fewest is None and not scaling.enabled:
-        checks.ok(_FEWEST, "the service doesn't use auto scaling")
+    if scaling_minimum is None and not scaling.enabled:
+        checks.ok(_MIN_TASKS_CHECK, "the service doesn't use auto scaling")
         return
-    fewest = scaling.minimum if fewest is None else fewest
-    where = "`aws application-autoscaling register-scalable-target --min-capacity`"
-    fix = where if expected.adopt.service else f"scaling.minimum, and {checks.redeploy}"
+    scaling_minimum = scaling.minimum if scaling_minimum is None else scaling_minimum
+    command = "`aws application-autoscaling register-scalable-target --min-capacity`"
+    fix = command if expected.adopt.service else f"scaling.minimum, and {checks.redeploy}"
     checks.require(
-        fewest >= least,
-        _FEWEST,
-        f"the auto scaling minimum is {fewest}, and {rule}",
-        f"raise the minimum to at least {least} with {fix}. The required voters stay locked, so "
+        scaling_minimum >= min_tasks,
+        _MIN_TASKS_CHECK,
+        f"the auto scaling minimum is {scaling_minimum}, and {rule}",
+        f"raise the minimum to at least {min_tasks} with {fix}. The required voters stay locked, so "
         "ECS can't scale in any further",
     )
 
 
-def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    """Check the limits that scheduled scaling actions will set; the current ones hide them."""
-    name, (least, rule) = "scheduled scaling", _least_tasks(expected)
+def _check_scheduled_scaling(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """Check that no scheduled scaling action allows too few tasks. The current scaling limits don't
+    show what these actions will set."""
+    name, (min_tasks, rule) = "scheduled scaling", _get_min_tasks(expected)
     if facts[read_scheduled].unknown:
         checks.skip(facts[read_scheduled].unknown, name)
     elif actions := facts[read_scheduled].value:
-        low = [
+        problems = [
             f"{action} allows scaling in to {tasks}"
             for action, tasks in actions.items()
-            if tasks < least
+            if tasks < min_tasks
         ]
         checks.require(
-            not low,
+            not problems,
             name,
-            f"{join_sorted(low) or f'the lowest scheduled capacity is {min(actions.values())}'}; {rule}",
-            f"raise the scheduled action's capacity to at least {least} (`aws "
+            f"{join_sorted(problems) or f'the lowest scheduled capacity is {min(actions.values())}'}; {rule}",
+            f"raise the scheduled action's capacity to at least {min_tasks} (`aws "
             "application-autoscaling put-scheduled-action`), or delete the action. Scaling in "
             "stops tasks that hold the cluster's data",
         )

@@ -1,4 +1,8 @@
-"""Renders the results of checks as a tree and as JSON."""
+"""Formats the results of checks as text or JSON.
+
+A check's ``seen`` holds what it found, or why it was skipped. A warning is a SKIP whose text starts
+with ``WARNING``. A *routine* skip had nothing to check, or nothing yet.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +20,14 @@ from quorumshift.report.wrapping import wrap_with_prefix
 
 _MARGIN = "(?:^|(?<=^  ))"
 COLOURS = {f"{_MARGIN}OK": "32", f"{_MARGIN}SKIP": "33", f"{_MARGIN}FAIL": "31;1"}
-"""For ``put_out``. Only the states stand so far left in :func:`as_text`."""
+"""The ANSI colour for each state's pattern. In the text report, only a state starts in column 0 or
+2."""
 
 
 def as_json(groups: Sequence[Group]) -> dict[str, Any]:
-    """``{"state", "counts", "groups": [{"name", "state", "checks": […]}]}``."""
-    counts = _counts(groups)
+    """Build the JSON report: the overall state, the number of checks in each state, and every
+    group's results."""
+    counts = _count_states(groups)
     return {
         "state": CheckState.FAIL if counts[CheckState.FAIL] else CheckState.OK,
         "counts": {state.value: counts[state] for state in CheckState},
@@ -33,34 +39,43 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
 
 
 def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
-    """A line for each group and each check. A check that failed has its fix below. Neighbours with
-    the same checks share their lines. ``brief``: only groups that fail or warn list their
-    checks, and routine skips are only counted."""
-    lines, omitted = [], []
+    """Format the text report, with a line for each group and check, and the fix below each failure.
+    Adjacent groups with identical results are printed once.
+
+    With ``brief``, only groups that fail or warn list their checks, and routine skips are only
+    counted.
+    """
+    lines, routine_summary = [], []
     if brief:
-        omitted, groups = _routine_summary(groups), _without_routine(groups)
-    for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
-        state, checks = same
-        names = ", ".join(title_of(group.name) for group in alike)
-        warns = any(one.seen.startswith(WARNING) for one in checks)
-        if brief and state is not CheckState.FAIL and not warns:
-            lines += wrap_with_prefix(f"{state.name:<4} ", f"{names}: {_summary(checks)}")
+        routine_summary, groups = _summarise_routine_skips(groups), _drop_routine_skips(groups)
+    for state_and_checks, identical_groups in itertools.groupby(
+        groups, lambda group: (group.state, group.checks)
+    ):
+        state, checks = state_and_checks
+        names = ", ".join(title_of(group.name) for group in identical_groups)
+        has_warning = any(check.seen.startswith(WARNING) for check in checks)
+        if brief and state is not CheckState.FAIL and not has_warning:
+            lines += wrap_with_prefix(f"{state.name:<4} ", f"{names}: {_summarise_checks(checks)}")
             continue
         lines += wrap_with_prefix(f"{state.name:<4} ", names)
-        for check in _gathered([_titled(one) for one in checks]):
-            lines += _check(check)
-    return "\n".join([*lines, *omitted, _total(groups)])
+        for check in _merge_adjacent_skips([_with_display_title(check) for check in checks]):
+            lines += _format_check(check)
+    return "\n".join([*lines, *routine_summary, _format_totals(groups)])
 
 
 def troubles(groups: Sequence[Group]) -> str:
-    """Only the checks that fail or warn, and the counts."""
-    checks = (one for group in groups for one in group.checks)
-    bad = (one for one in checks if one.state is CheckState.FAIL or one.seen.startswith(WARNING))
-    lines = [line for one in bad for line in _check(_titled(one))]
-    return "\n".join([f"doctor: {_total(_without_routine(groups))}", *lines])
+    """Format a short report with the totals, and only the checks that fail or warn."""
+    checks = (check for group in groups for check in group.checks)
+    problems = (
+        check
+        for check in checks
+        if check.state is CheckState.FAIL or check.seen.startswith(WARNING)
+    )
+    lines = [line for check in problems for line in _format_check(_with_display_title(check))]
+    return "\n".join([f"doctor: {_format_totals(_drop_routine_skips(groups))}", *lines])
 
 
-def _titled(check: Check) -> Check:
+def _with_display_title(check: Check) -> Check:
     return replace(check, name=title_of(check.name))
 
 
@@ -69,7 +84,8 @@ def _is_routine(check: Check) -> bool:
     return check.state is CheckState.SKIP and check.seen.startswith((NOT_APPLICABLE, *DEFERRED))
 
 
-def _without_routine(groups: Sequence[Group]) -> list[Group]:
+def _drop_routine_skips(groups: Sequence[Group]) -> list[Group]:
+    """Remove the routine skips, and any group that has no other results."""
     return [
         Group(group.name, checks)
         for group in groups
@@ -77,61 +93,76 @@ def _without_routine(groups: Sequence[Group]) -> list[Group]:
     ]
 
 
-def _routine_summary(groups: Sequence[Group]) -> list[str]:
+def _summarise_routine_skips(groups: Sequence[Group]) -> list[str]:
+    """Return lines that count the checks that are waiting for a stack, by reason, and those that
+    don't apply."""
     reasons = Counter(check.seen for group in groups for check in filter(_is_routine, group.checks))
     notes = [
-        f"{counted(reasons[why], 'check')} deferred, {why}" for why in DEFERRED if reasons[why]
+        f"{counted(reasons[reason], 'check')} deferred, {reason}"
+        for reason in DEFERRED
+        if reasons[reason]
     ]
-    if unused := sum(count for why, count in reasons.items() if why not in DEFERRED):
-        notes.append(f"{counted(unused, 'check')} not applicable (use --all to list every check)")
+    if inapplicable := sum(count for reason, count in reasons.items() if reason not in DEFERRED):
+        notes.append(
+            f"{counted(inapplicable, 'check')} not applicable (use --all to list every check)"
+        )
     return [line for note in notes for line in wrap_with_prefix("", note)]
 
 
-def _total(groups: Sequence[Group]) -> str:
-    counts = _counts(groups)
+def _format_totals(groups: Sequence[Group]) -> str:
+    counts = _count_states(groups)
     return ", ".join(f"{counts[state]} {state.name}" for state in CheckState)
 
 
-def _summary(checks: Sequence[Check]) -> str:
-    """Count the passed checks and say why others were skipped, missing permissions first."""
+def _summarise_checks(checks: Sequence[Check]) -> str:
+    """Summarise a group without failures: how many checks passed, and why the others were skipped.
+    Missing permissions come first."""
     reasons = [check.seen for check in checks if check.state is CheckState.SKIP]
     passed = f"{len(checks) - len(reasons)} OK"
     if not reasons:
         return passed
     reasons.sort(key=lambda reason: not reason.startswith("not allowed"))
-    why = "; ".join(dict.fromkeys(reasons))
-    return why if len(reasons) == len(checks) else f"{passed}, {len(reasons)} SKIP ({why})"
+    explanation = "; ".join(dict.fromkeys(reasons))
+    return (
+        explanation
+        if len(reasons) == len(checks)
+        else f"{passed}, {len(reasons)} SKIP ({explanation})"
+    )
 
 
-def _gathered(checks: Sequence[Check]) -> list[Check]:
+def _merge_adjacent_skips(checks: Sequence[Check]) -> list[Check]:
     """Merge adjacent checks that were skipped for the same reason into one line."""
-    lines: list[Check] = []
+    merged: list[Check] = []
     for check in checks:
-        last = lines[-1] if lines else check
-        if lines and check.state is CheckState.SKIP and replace(check, name=last.name) == last:
-            lines[-1] = replace(last, name=f"{last.name}, {check.name}")
+        last = merged[-1] if merged else check
+        if merged and check.state is CheckState.SKIP and replace(check, name=last.name) == last:
+            merged[-1] = replace(last, name=f"{last.name}, {check.name}")
         else:
-            lines.append(check)
-    return lines
+            merged.append(check)
+    return merged
 
 
-def _check(check: Check) -> list[str]:
-    head = f"  {check.state.name:<4} "
-    lines = wrap_with_prefix(head, f"{check.name}: {check.seen}")
+def _format_check(check: Check) -> list[str]:
+    """Return the lines for one check: its result, its fix and any snippets to paste."""
+    prefix = f"  {check.state.name:<4} "
+    lines = wrap_with_prefix(prefix, f"{check.name}: {check.seen}")
     if check.fix:
-        lines += wrap_with_prefix(f"{'':{len(head)}}fix: ", check.fix)
-    # Not folded, so that they can be pasted.
-    pastes = {
+        lines += wrap_with_prefix(f"{'':{len(prefix)}}fix: ", check.fix)
+    # Snippets aren't wrapped, so that they can be pasted.
+    snippets = {
         "run": check.commands,
         "or in Terraform": check.terraform,
         "in containerDefinitions": ",\n".join(check.containers).splitlines(),
         "in quorumshift.toml": check.configuration,
     }
-    for title, some in pastes.items():
-        indent = " " * len(head)
-        lines += [f"{indent}{title}:", *(f"{indent}  {one_line(one)}" for one in some)] * bool(some)
+    for title, snippet_lines in snippets.items():
+        indent = " " * len(prefix)
+        lines += [
+            f"{indent}{title}:",
+            *(f"{indent}  {one_line(line)}" for line in snippet_lines),
+        ] * bool(snippet_lines)
     return lines
 
 
-def _counts(groups: Sequence[Group]) -> Counter[CheckState]:
+def _count_states(groups: Sequence[Group]) -> Counter[CheckState]:
     return Counter(check.state for group in groups for check in group.checks)

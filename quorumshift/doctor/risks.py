@@ -1,6 +1,8 @@
-"""Parts the failed checks into those that keep a guard from working, and the cluster's own risks.
+"""Sorts failed checks into *blockers*, which keep the guard from working, and *risks*, which only
+concern the cluster itself.
 
-The fix of a risk is often a deployment, and that should run under the guard.
+A risk shouldn't prevent installation: fixing it often takes a deployment, which should run under
+the guard.
 """
 
 from __future__ import annotations
@@ -10,10 +12,10 @@ from collections.abc import Collection, Iterator, Sequence
 from quorumshift.doctor.checks import Check, CheckState, Group
 from quorumshift.doctor.titles import title_of
 
-_RISKY_GROUPS = ("voters", "roles", "images", "notifications", "schedule")
-_RISKS = {"network": ("zones", "tasks ↔ tasks")}
-"""Group → its only risks."""
-_NEEDED = {
+_RISK_ONLY_GROUPS = ("voters", "roles", "images", "notifications", "schedule")
+_RISKS_BY_GROUP = {"network": ("zones", "tasks ↔ tasks")}
+"""In these groups, every check that isn't listed is a blocker."""
+_BLOCKERS_BY_GROUP = {
     "service": (
         *("cluster", "service", "ARN of the service", "controller", "task definition"),
         "container",
@@ -21,46 +23,59 @@ _NEEDED = {
     "deployment": ("strategy", "scheduling", "tasks", "percentages", "host ports"),
     "Raft": ("server", "guess", "membership"),
 }
-"""Group → its only checks that the guard needs. A server kind may add any other."""
+"""In these groups, every check that isn't listed is a risk, including any that a server kind
+adds."""
 
 
 def name_of(check: Check) -> str:
-    """Return a check's name without the services that it is about."""
+    """Return a check's name without the list of services that may follow it in parentheses."""
     return check.name.partition(" (")[0]
 
 
 def is_risk(group: str, name: str) -> bool:
     """Whether the guard works although this check fails."""
-    if group in _NEEDED:
-        return name not in _NEEDED[group]
-    return group in _RISKY_GROUPS or name in _RISKS.get(group, ())
+    if group in _BLOCKERS_BY_GROUP:
+        return name not in _BLOCKERS_BY_GROUP[group]
+    return group in _RISK_ONLY_GROUPS or name in _RISKS_BY_GROUP.get(group, ())
 
 
 def failures(
     groups: Sequence[Group], skipped: Collection[str], *, observes: bool = False
 ) -> tuple[list[str], list[str]]:
-    """Return the titles of the failed checks that the guard needs, and of the risks. One that
-    only ``observes`` works however ECS deploys. ``skipped``: names or titles."""
-    ignored = {title_of(one) for one in skipped}
-    failed = dict.fromkeys(one for one in _failed(groups) if title_of(one[1]) not in ignored)
-    needed: list[str] = []
+    """Return the titles of the failed checks as (blockers, risks), except those whose name or title
+    is in ``skipped``.
+
+    An observe-only guard works however ECS deploys, so its ``deployment`` failures are only risks.
+    """
+    ignored = {title_of(name) for name in skipped}
+    failed = dict.fromkeys(
+        failure for failure in _find_failed_checks(groups) if title_of(failure[1]) not in ignored
+    )
+    blockers: list[str] = []
     risks: list[str] = []
     for group, name in failed:
-        works = is_risk(group, name) or (observes and group == "deployment")
-        (risks if works else needed).append(title_of(name))
-    return needed, risks
+        guard_works = is_risk(group, name) or (observes and group == "deployment")
+        (risks if guard_works else blockers).append(title_of(name))
+    return blockers, risks
 
 
 def list_blue_green_blockers(groups: Sequence[Group], skipped: Collection[str]) -> list[str]:
     """Return the titles of the failed checks that stop a first blue/green installation.
 
-    The state of an adopted cluster doesn't, because fixing that often takes a deployment.
+    An adopted cluster's own problems don't count, because fixing them often takes a deployment.
     """
     ignored = {*map(title_of, skipped), "CDK bootstrap", title_of("image that serves")}
-    titles = (title_of(name) for group, name in _failed(groups) if group not in ("voters", "Raft"))
+    titles = (
+        title_of(name)
+        for group, name in _find_failed_checks(groups)
+        if group not in ("voters", "Raft")
+    )
     return [title for title in dict.fromkeys(titles) if title not in ignored]
 
 
-def _failed(groups: Sequence[Group]) -> Iterator[tuple[str, str]]:
+def _find_failed_checks(groups: Sequence[Group]) -> Iterator[tuple[str, str]]:
+    """Yield (group name, check name) for each failed check."""
     for group in groups:
-        yield from ((group.name, name_of(c)) for c in group.checks if c.state is CheckState.FAIL)
+        yield from (
+            (group.name, name_of(check)) for check in group.checks if check.state is CheckState.FAIL
+        )

@@ -1,4 +1,9 @@
-"""Checks which AWS service may assume each role, and simulates the roles' policies."""
+"""Checks which AWS service may assume each IAM role, and simulates the roles' policies.
+
+Roles are identified by *kind*: ``task`` and ``execution`` are the task definition's roles,
+``deployment`` is the role that the engine deploys with, ``hook`` invokes the lifecycle hooks, and
+``register`` belongs to the Lambda function that registers task definitions.
+"""
 
 from __future__ import annotations
 
@@ -28,17 +33,17 @@ from quorumshift.doctor.service import Definition, read_definition
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.request.images import private_registry, repository_of
 
-_TASKS = "ecs-tasks.amazonaws.com"
-_SIMULATED = {
+_ECS_TASKS_PRINCIPAL = "ecs-tasks.amazonaws.com"
+_SIMULATION_CHECK_NAMES = {
     "execution": "execution role may start tasks",
     "deployment": "deployments may do their work",
     "register": "roles may be passed",
 }
-"""Role whose policies were simulated → name of the check."""
-_NONE = ("NoSuchEntity", "NoSuchEntityException")
-_SECRET = re.compile(r"(arn:[^:]+:secretsmanager:[^:]+:\d+:secret:[^:]+)(:.*)?")
-_SUFFIX = re.compile(r"-[A-Za-z0-9]{6}$")
-_ANY_SUFFIX = "-AAAAAA"
+"""The name of the check that reports the policy simulation for each kind of role."""
+_NOT_FOUND_CODES = ("NoSuchEntity", "NoSuchEntityException")
+_SECRET_REFERENCE = re.compile(r"(arn:[^:]+:secretsmanager:[^:]+:\d+:secret:[^:]+)(:.*)?")
+_SECRET_SUFFIX = re.compile(r"-[A-Za-z0-9]{6}$")
+_PLACEHOLDER_SUFFIX = "-AAAAAA"
 """Used for the six characters at the end of a secret's ARN, if the task definition leaves them
 out."""
 
@@ -54,7 +59,7 @@ class Role:
 
 @dataclass(frozen=True, slots=True)
 class Permission:
-    """An action that a role must be allowed on each of some resources."""
+    """An IAM action that a role needs on all of the given resources."""
 
     action: str
     resources: tuple[str, ...]
@@ -62,7 +67,8 @@ class Permission:
 
 @query_each("iam:GetRole", per_service=True)
 def read_roles(aws: Aws) -> Mapping[str, QueryResult[Role]]:
-    """Read the roles that are named: ``task``, ``execution``, ``deployment``, and the hooks'."""
+    """Read each role whose ARN is known, by kind. Without a task definition, the task and execution
+    roles come from ``[adopt]``."""
     source, setup = aws[read_definition].value or aws.expected.adopt, aws[read_setup].value
     arns = {
         "task": source.task_role,
@@ -75,52 +81,56 @@ def read_roles(aws: Aws) -> Mapping[str, QueryResult[Role]]:
 
 @query_each("iam:SimulatePrincipalPolicy", per_service=True)
 def read_denied(aws: Aws) -> Mapping[str, QueryResult[tuple[str, ...]]]:
-    """Simulate what a deployment needs of each role, and return what is denied."""
+    """Simulate the permissions that a deployment needs from each role, and return the denials by
+    kind of role."""
     expected, identity = aws.expected, aws[read_identity].required
     definition, setup = aws[read_definition].value, aws[read_setup].value
-    needed: dict[str, tuple[str, Sequence[Permission]]] = {
+    requirements: dict[str, tuple[str, Sequence[Permission]]] = {
         kind: (arn, [to_invoke(identity, hooks)])
         for kind, (arn, hooks) in hook_callers(expected, setup).items()
     }
     if definition is not None:
-        needed["execution"] = (
+        requirements["execution"] = (
             definition.execution_role,
             to_start_tasks(identity, expected, definition),
         )
-        if registers := aws[read_functions][expected.registers].value:
-            needed["register"] = registers.role, to_pass_roles(definition)
+        if register_function := aws[read_functions][expected.registers].value:
+            requirements["register"] = register_function.role, to_pass_roles(definition)
         if setup is not None:
-            needed["deployment"] = setup.role, expected.engine.role_permissions(aws, setup)
-    known = (kind for kind, (arn, permissions) in needed.items() if arn and permissions)
-    return aws.each(lambda _, kind: simulate(aws, *needed[kind]), known)
+            requirements["deployment"] = setup.role, expected.engine.role_permissions(aws, setup)
+    kinds = (kind for kind, (arn, permissions) in requirements.items() if arn and permissions)
+    return aws.each(lambda _, kind: simulate(aws, *requirements[kind]), kinds)
 
 
 def hook_callers(
     expected: Expected, setup: DeploymentSetup | None
 ) -> dict[str, tuple[str, list[str]]]:
-    """Map each kind of hook role to its ARN and to those of our hooks that it invokes. There is
-    one, ``hook``, unless a hook was given another role, or the setup has none of our hooks."""
-    named = setup.hook_roles if setup else ()
-    calls: dict[str, list[str]] = {}
-    for function, role in sorted(named, key=lambda one: one[::-1]):
+    """Return (role ARN, hook function names) for each role that invokes quorumshift's hooks.
+
+    Usually one role invokes them all, and its key is ``hook``. Further roles are ``hook 2``, ``hook
+    3`` and so on.
+    """
+    function_roles = setup.hook_roles if setup else ()
+    hooks_by_role: dict[str, list[str]] = {}
+    for function, role in sorted(function_roles, key=lambda one: one[::-1]):
         if function in expected.hooks:
-            calls.setdefault(role, []).append(function)
-    return {f"hook {n}" if n > 1 else "hook": one for n, one in enumerate(calls.items(), 1)}
+            hooks_by_role.setdefault(role, []).append(function)
+    return {f"hook {n}" if n > 1 else "hook": one for n, one in enumerate(hooks_by_role.items(), 1)}
 
 
 def get_role(aws: Aws, arn: str) -> QueryResult[Role]:
-    """Read the role with this ARN."""
 
     def read() -> Role:
-        found = aws("iam").get_role(RoleName=arn_suffix(arn))["Role"]
-        return Role(str(found["RoleName"]), str(found["Arn"]), _trusts(found))
+        role = aws("iam").get_role(RoleName=arn_suffix(arn))["Role"]
+        return Role(str(role["RoleName"]), str(role["Arn"]), _parse_trusted_services(role))
 
-    return look_up(read, *_NONE)
+    return look_up(read, *_NOT_FOUND_CODES)
 
 
-def _trusts(found: Mapping[str, Any]) -> frozenset[str]:
-    """List the services in a trust policy's Allow statements. It may be an object or a string."""
-    document = found.get("AssumeRolePolicyDocument") or {}
+def _parse_trusted_services(role: Mapping[str, Any]) -> frozenset[str]:
+    """Return the AWS services that a role's trust policy allows. The policy may be an object or
+    URL-encoded JSON."""
+    document = role.get("AssumeRolePolicyDocument") or {}
     if isinstance(document, str):
         document = json.loads(urllib.parse.unquote(document))
     services: set[str] = set()
@@ -132,18 +142,30 @@ def _trusts(found: Mapping[str, Any]) -> frozenset[str]:
 
 
 def _list(value: Any) -> Iterable[Any]:
+    """Normalise a policy element, which may be missing, a single value or a list."""
     return value if isinstance(value, list) else [] if value is None else [value]
 
 
 def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> QueryResult[tuple[str, ...]]:
-    """List the permissions that the role's own policies deny, a short text for each. Policies of
-    resources and keys are not simulated."""
-    return look_up(lambda: tuple(text for one in needed for text in _denied(aws, arn, one)), *_NONE)
+    """Describe each needed permission that the role's own policies deny. Resource policies and KMS
+    key policies aren't simulated."""
+    return look_up(
+        lambda: tuple(
+            denial for permission in needed for denial in _fetch_denials(aws, arn, permission)
+        ),
+        *_NOT_FOUND_CODES,
+    )
 
 
-def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
-    # An organisation's policy on regions denies a request that names none.
-    context = {"iam:PassedToService": _TASKS, "aws:RequestedRegion": aws.region}
+def _fetch_denials(aws: Aws, arn: str, permission: Permission) -> list[str]:
+    """Run the IAM policy simulator for one action of the role ``arn``, and describe each resource
+    on which it's denied.
+
+    Raises ``Unknown`` if an AWS Organizations policy denies the action, because that result is
+    unreliable.
+    """
+    # An Organizations policy that restricts regions would deny a request without a region.
+    context = {"iam:PassedToService": _ECS_TASKS_PRINCIPAL, "aws:RequestedRegion": aws.region}
     results = paginate(
         aws("iam").simulate_principal_policy,
         "EvaluationResults",
@@ -156,7 +178,7 @@ def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
             for key, value in context.items()
         ],
     )
-    found = []
+    denials = []
     for result in results:
         if (result.get("OrganizationsDecisionDetail") or {}).get("AllowedByOrganizations") is False:
             raise Unknown(
@@ -164,94 +186,114 @@ def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
                 "simulator doesn't report whether the denial is real or comes from a policy "
                 "condition that it couldn't evaluate"
             )
-        on_each = result.get("ResourceSpecificResults") or [
+        resource_results = result.get("ResourceSpecificResults") or [
             {
                 "EvalResourceName": result.get("EvalResourceName", "*"),
                 "EvalResourceDecision": result["EvalDecision"],
             }
         ]
-        found += [
-            f"{permission.action} on {_short(str(one['EvalResourceName']))} is denied"
-            for one in on_each
-            if one["EvalResourceDecision"] != "allowed"
+        denials += [
+            f"{permission.action} on {_shorten_arn(str(resource['EvalResourceName']))} is denied"
+            for resource in resource_results
+            if resource["EvalResourceDecision"] != "allowed"
         ]
-    return found
+    return denials
 
 
-def _short(arn: str) -> str:
+def _shorten_arn(arn: str) -> str:
     return arn.rpartition(":")[2] or arn
 
 
 def to_start_tasks(
     identity: Identity, expected: Expected, definition: Definition
 ) -> tuple[Permission, ...]:
-    """List what the execution role needs: to pull the images, and to read the containers'
-    secrets."""
+    """List the permissions that the execution role needs to pull the images and read the
+    containers' secrets."""
     repositories = {identity.arn_of("ecr", f"repository/{expected.names.repository}")}
     if expected.adopt.service:
         repositories = {
-            one for each in definition.containers if (one := _ecr(identity, each.image))
+            arn
+            for container in definition.containers
+            if (arn := _build_repository_arn(identity, container.image))
         }
     pulls = (Permission("ecr:BatchGetImage", tuple(sorted(repositories))),) if repositories else ()
-    found = {
-        one
+    secret_arns = {
+        arn
         for container in definition.containers
         for source in container.secrets.values()
-        if (one := _secret(source))
+        if (arn := _parse_secret_arn(source))
     }
-    reads = (Permission("secretsmanager:GetSecretValue", tuple(sorted(found))),) if found else ()
+    reads = (
+        (Permission("secretsmanager:GetSecretValue", tuple(sorted(secret_arns))),)
+        if secret_arns
+        else ()
+    )
     return (*pulls, *reads)
 
 
 def to_invoke(identity: Identity, functions: Iterable[str]) -> Permission:
     """Return the permission to invoke the functions with these names."""
-    hooks = tuple(identity.arn_of("lambda", f"function:{name}") for name in functions)
-    return Permission("lambda:InvokeFunction", hooks)
+    arns = tuple(identity.arn_of("lambda", f"function:{name}") for name in functions)
+    return Permission("lambda:InvokeFunction", arns)
 
 
 def to_pass_roles(definition: Definition) -> tuple[Permission, ...]:
     """List what a role needs to pass the roles of a task definition to ECS."""
-    passed = tuple(one for one in (definition.task_role, definition.execution_role) if one)
-    return (Permission("iam:PassRole", passed),) if passed else ()
+    role_arns = tuple(arn for arn in (definition.task_role, definition.execution_role) if arn)
+    return (Permission("iam:PassRole", role_arns),) if role_arns else ()
 
 
-def _ecr(identity: Identity, image: str) -> str:
-    """The ARN of an image's repository; empty if that is not a private one of ECR."""
+def _build_repository_arn(identity: Identity, image: str) -> str:
+    """Return the ARN of an image's private ECR repository, or an empty string if the image is
+    hosted elsewhere."""
     host, _, name = repository_of(image).partition("/")
-    found = private_registry(host)
-    if found is None:
+    registry = private_registry(host)
+    if registry is None:
         return ""
-    return replace(identity, account=found.account, region=found.region).arn_of(
+    return replace(identity, account=registry.account, region=registry.region).arn_of(
         "ecr", f"repository/{name}"
     )
 
 
-def _secret(source: str) -> str:
-    """The ARN of a secret, without the key of its JSON; empty if it is something else."""
-    found = _SECRET.fullmatch(source)
-    if not found:
+def _parse_secret_arn(source: str) -> str:
+    """Return the full secret ARN in a container's ``valueFrom``, without any JSON key. Return an
+    empty string if the value isn't a Secrets Manager ARN."""
+    match = _SECRET_REFERENCE.fullmatch(source)
+    if not match:
         return ""
-    return found[1] if _SUFFIX.search(found[1]) else found[1] + _ANY_SUFFIX
+    return match[1] if _SECRET_SUFFIX.search(match[1]) else match[1] + _PLACEHOLDER_SUFFIX
 
 
 @check("roles")
 def check_roles(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check that each role trusts its AWS service, and is allowed its work."""
-    adopted = {"task": expected.adopt.task_role, "execution": expected.adopt.execution_role}
-    callers = hook_callers(expected, facts[read_setup].value)
-    of_engine = dict.fromkeys((*expected.engine.roles, *callers), expected.engine.principal)
-    simulated = dict(_SIMULATED)
-    if "deployment" not in of_engine:
-        del simulated["deployment"]
-    for kind, service in {"task": _TASKS, "execution": _TASKS, **of_engine}.items():
-        name, not_yet = (
+    """Check that each role trusts the AWS service that assumes it, and has the permissions it
+    needs.
+
+    An observe-only guard registers no task definitions, so its ``register`` role isn't checked.
+    """
+    adopted_arns = {"task": expected.adopt.task_role, "execution": expected.adopt.execution_role}
+    hook_roles = hook_callers(expected, facts[read_setup].value)
+    engine_principals = dict.fromkeys(
+        (*expected.engine.roles, *hook_roles), expected.engine.principal
+    )
+    simulation_checks = dict(_SIMULATION_CHECK_NAMES)
+    if "deployment" not in engine_principals:
+        del simulation_checks["deployment"]
+    for kind, service in {
+        "task": _ECS_TASKS_PRINCIPAL,
+        "execution": _ECS_TASKS_PRINCIPAL,
+        **engine_principals,
+    }.items():
+        name, pending_reason = (
             f"{kind} role",
             pending.deployment if kind == "deployment" else pending.service,
         )
         if kind not in facts[read_roles]:
-            checks.skip(_why(not_yet, adopted.get(kind, ""), kind), name)
+            checks.skip(
+                _explain_unknown_role(pending_reason, adopted_arns.get(kind, ""), kind), name
+            )
             continue
         fix = f"correct [adopt], or {checks.redeploy}"
         role = checks.value(facts[read_roles][kind], name, "IAM role not found", fix)
@@ -262,33 +304,39 @@ def check_roles(
                 f"{role.name} trusts {join_sorted(role.trusts) or 'no AWS service'}",
                 f"add {service} to the role's trust policy (`aws iam update-assume-role-policy`)",
             )
-    of_hooks = {kind: f"{kind} role may call the hooks" for kind in callers}
+    hook_checks = {kind: f"{kind} role may call the hooks" for kind in hook_roles}
     if expected.configuration.deployment.observe_only:
-        checks.not_applicable("the guard is in observe-only mode", simulated.pop("register"))
+        checks.not_applicable(
+            "the guard is in observe-only mode", simulation_checks.pop("register")
+        )
     elif expected.before_update.configuration.deployment.observe_only:
-        checks.skip(NOT_CREATED, simulated.pop("register"))
-    for kind, name in (simulated | of_hooks).items():
-        _simulated(checks, name, facts[read_denied].get(kind), pending)
+        checks.skip(NOT_CREATED, simulation_checks.pop("register"))
+    for kind, name in (simulation_checks | hook_checks).items():
+        _check_simulation(checks, name, facts[read_denied].get(kind), pending)
 
 
-def _why(not_yet: str, adopted: str, kind: str) -> str:
-    if not_yet and not adopted:
-        return not_yet
-    where = ("the deployment configuration") if kind == "deployment" else "the task definition"
-    return because(f"{where} doesn't specify this role or could not be read")
+def _explain_unknown_role(pending_reason: str, adopted_arn: str, kind: str) -> str:
+    """Return why a role wasn't looked up. A stack that doesn't exist yet explains this only if the
+    role isn't adopted."""
+    if pending_reason and not adopted_arn:
+        return pending_reason
+    source = ("the deployment configuration") if kind == "deployment" else "the task definition"
+    return because(f"{source} doesn't specify this role or could not be read")
 
 
-def _simulated(
+def _check_simulation(
     checks: Checklist,
     name: str,
     denied: QueryResult[tuple[str, ...]] | None,
     pending: PendingStacks,
 ) -> None:
+    """Report one role's policy simulation, and fail if anything was denied. ``denied`` is ``None``
+    if no simulation ran."""
     if denied is None:
-        why = pending.deployment or because(
+        reason = pending.deployment or because(
             "the role or its required permissions could not be determined"
         )
-        checks.skip(why, name)
+        checks.skip(reason, name)
     elif denied.value is None:
         checks.skip(denied.unknown or because("the role does not exist"), name)
     else:

@@ -1,6 +1,10 @@
-"""Checks the ECS cluster, the service, and the task definition that serves.
+"""Checks the ECS cluster, the service, and the task definition that the service runs.
 
-What blue/green deployments need of a service: Amazon ECS Developer Guide, "CodeDeploy blue/green
+An *adopted* service existed before quorumshift's stacks. ``expected.in_place`` means that
+quorumshift only guards the service, which its owner deploys, so several failures are only warnings.
+``expected.per_node`` means that each node has its own ECS service.
+
+The blue/green requirements are from the Amazon ECS Developer Guide, "CodeDeploy blue/green
 deployments for Amazon ECS".
 """
 
@@ -32,24 +36,30 @@ from quorumshift.domain.text import counted
 
 NO_SERVICE = ("ClusterNotFoundException", "ServiceNotFoundException")
 _STEADY = "STEADY_STATE"
-_ROLLING = "ECS"
+_DEFAULT_CONTROLLER = "ECS"
 """The controller of a service that does not name one (Amazon ECS API Reference,
 DeploymentController)."""
-_JSON_KEYS = (1, 4)
+_MIN_JSON_SECRET_PLATFORM = (1, 4)
 """The first platform version of Fargate that can read one key of a JSON secret (Amazon ECS
 Developer Guide, "Pass Secrets Manager secrets through Amazon ECS environment variables")."""
 FARGATE_SECONDS = 30
 """The stop timeout of a container that names none (Amazon ECS API Reference,
 ContainerDefinition)."""
-_LONG_ARN = (
+_LONG_ARN_FIX = (
     "migrate the service to the long ARN format, which quorumshift's IAM roles and ECS tagging "
     'require. No tasks are stopped. See "Migrate an Amazon ECS short service ARN to a long ARN" '
     "in the Amazon ECS Developer Guide"
 )
-_MOST_PORTS = 10
-"""The most ports that a result lists: a container may map a whole range."""
-_IN_SERVICE = ("controller", "desired count", "steady", "capacity providers", "platform version")
-_IN_DEFINITION = ("container", "ports", "stop timeout", "secrets", "variables")
+_MAX_LISTED_PORTS = 10
+"""Limits the ports that a result lists, because a container may map a whole range."""
+_SERVICE_CHECKS = (
+    "controller",
+    "desired count",
+    "steady",
+    "capacity providers",
+    "platform version",
+)
+_DEFINITION_CHECKS = ("container", "ports", "stop timeout", "secrets", "variables")
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +77,7 @@ class TaskSet:
 
     ``status``: PRIMARY, ACTIVE or DRAINING.
     ``definition``: the ARN of its task definition.
-    ``platform``: its Fargate version; empty: LATEST.
+    ``platform``: its Fargate platform version. An empty string means LATEST.
     ``providers``: capacity provider → weight.
     ``on_demand_base``: how many tasks run on demand before the weights count.
     ``target_ports``: the container's port in each target group that its tasks are in.
@@ -90,12 +100,12 @@ class TaskSet:
 class ServiceFacts:
     """The ECS service.
 
-    ``providers``: capacity provider → weight.
-    ``rebalancing``: of availability zones: ENABLED or DISABLED; empty: ECS does not report it.
-    ``desired_later``: the desired count once `quorumshift replace` has ended; ``None``: it is not
-    running.
-    ``short_arn``: its ARN does not name its cluster.
-    ``described``: as DescribeServices returns it.
+    ``providers``: the weight of each capacity provider.
+    ``rebalancing``: Availability Zone rebalancing (ENABLED or DISABLED), if ECS reports it.
+    ``desired_later``: the desired count that a running `quorumshift replace` will restore, or
+    ``None`` if no replacement is running.
+    ``short_arn``: the service has the old ARN format, which omits the cluster.
+    ``described``: the raw service from DescribeServices.
     """
 
     status: str
@@ -111,8 +121,8 @@ class ServiceFacts:
 
     @property
     def primary(self) -> TaskSet | None:
-        """The task set that serves."""
-        return next((one for one in self.sets if one.status == "PRIMARY"), None)
+        """The PRIMARY task set or deployment, if there is one."""
+        return next((task_set for task_set in self.sets if task_set.status == "PRIMARY"), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,11 +135,11 @@ class ClusterFacts:
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """A container of a task definition. The values of its variables are kept out of every text.
+    """A container in a task definition. Its variables' values must never be printed.
 
-    ``stop_timeout``: seconds; ``None``: Fargate's 30.
-    ``secrets``: variable → where ECS takes the value from.
-    ``optional``: it is not essential, so the task goes on when it exits or is unhealthy.
+    ``stop_timeout``: in seconds, or ``None`` for the default of 30.
+    ``secrets``: each secret variable's ``valueFrom``.
+    ``optional``: the container isn't essential, so the task continues if it exits or is unhealthy.
     """
 
     name: str
@@ -161,22 +171,37 @@ class Definition:
         return arn_suffix(self.arn)
 
     def deployed(self, expected: Expected) -> Container | None:
-        """Find the container whose image is deployed."""
-        named = (one for name in expected.containers for one in self.containers if one.name == name)
-        return next(named, None)
+        """Find the container whose image deployments replace, trying each configured name in
+        order."""
+        matches = (
+            container
+            for name in expected.containers
+            for container in self.containers
+            if container.name == name
+        )
+        return next(matches, None)
 
-    def running_raft(self, ports: Iterable[int], otherwise: str) -> Container | None:
-        """Find the container by the first mapped one of these ports, or else by this name."""
-        mapping = (one for port in ports for one in self.containers if port in one.ports)
-        return next(mapping, next((one for one in self.containers if one.name == otherwise), None))
+    def running_raft(self, ports: Iterable[int], fallback_name: str) -> Container | None:
+        """Find the container that maps one of the server's ports, trying them in order. Fall back
+        to the container called ``fallback_name``."""
+        by_port = (
+            container for port in ports for container in self.containers if port in container.ports
+        )
+        return next(
+            by_port,
+            next(
+                (container for container in self.containers if container.name == fallback_name),
+                None,
+            ),
+        )
 
 
 @query("ecs:DescribeClusters", absent=NO_SERVICE)
 def read_cluster(aws: Aws) -> ClusterFacts | None:
     """Read the cluster, if it is active."""
-    for one in aws("ecs").describe_clusters(clusters=[aws.expected.names.cluster])["clusters"]:
-        if one.get("status") == "ACTIVE":
-            return ClusterFacts("ACTIVE", frozenset(one.get("capacityProviders") or ()))
+    for cluster in aws("ecs").describe_clusters(clusters=[aws.expected.names.cluster])["clusters"]:
+        if cluster.get("status") == "ACTIVE":
+            return ClusterFacts("ACTIVE", frozenset(cluster.get("capacityProviders") or ()))
     return None
 
 
@@ -184,8 +209,8 @@ def read_cluster(aws: Aws) -> ClusterFacts | None:
 def read_service(aws: Aws) -> ServiceFacts | None:
     """Read the service and its task sets, if it is active."""
     cluster, name = aws.expected.names.cluster, aws.expected.ecs_service
-    found = active_service.find(aws("ecs"), cluster, name, include=["TAGS"])
-    return _parse_service(found) if found else None
+    service = active_service.find(aws("ecs"), cluster, name, include=["TAGS"])
+    return _parse_service(service) if service else None
 
 
 @query(
@@ -196,119 +221,138 @@ def read_service(aws: Aws) -> ServiceFacts | None:
     per_service=True,
 )
 def read_instances(aws: Aws) -> Placement | None:
-    """Read the network of the instances, if the tasks have none of their own."""
+    """Read the subnets and security groups of the tasks' EC2 instances. Return ``None`` if the
+    tasks have their own network interfaces (awsvpc mode)."""
     service = aws[read_service].value
     if not (service and service.primary) or service.primary.placement.subnets:
         return None
     instances = EcsInstances(aws("ecs"), aws("ec2"), aws.expected.names.cluster)
-    found = instances.of_service(aws.expected.ecs_service)
-    subnets, groups = {one.subnet for one in found}, {g for one in found for g in one.groups}
-    return Placement(tuple(sorted(subnets)), tuple(sorted(groups))) if found else None
+    hosts = instances.of_service(aws.expected.ecs_service)
+    subnets, groups = (
+        {host.subnet for host in hosts},
+        {group for host in hosts for group in host.groups},
+    )
+    return Placement(tuple(sorted(subnets)), tuple(sorted(groups))) if hosts else None
 
 
 def placement_of(facts: Facts) -> Placement | None:
-    """Return where the service's tasks are; ``None``: that is not known."""
+    """Return the tasks' subnets and security groups, falling back to those of their EC2 instances.
+    Return ``None`` if they are unknown."""
     service = facts[read_service].value
     if not (service and service.primary):
         return None
-    own = service.primary.placement
-    return own if own.subnets else facts[read_instances].value
+    placement = service.primary.placement
+    return placement if placement.subnets else facts[read_instances].value
 
 
 @query("ecs:DescribeTaskDefinition", absent=["ClientException"], per_service=True)
 def read_definition(aws: Aws) -> Definition | None:
-    """Read the task definition of the primary task set, if it is active. ECS also describes one
-    that was deregistered, and one that was deleted while tasks run it."""
+    """Read the primary task set's task definition, or ``None`` if it isn't active. ECS still
+    describes a revision that was deregistered, or deleted while tasks run it."""
     service = aws[read_service].value
     if service is None or service.primary is None:
         raise Unknown(because("the service has no primary task set or deployment"))
-    answer = aws("ecs").describe_task_definition(taskDefinition=service.primary.definition)
-    found = answer["taskDefinition"]
-    return _parse_definition(found) if found.get("status", "ACTIVE") == "ACTIVE" else None
+    response = aws("ecs").describe_task_definition(taskDefinition=service.primary.definition)
+    definition = response["taskDefinition"]
+    return _parse_definition(definition) if definition.get("status", "ACTIVE") == "ACTIVE" else None
 
 
-def _parse_service(found: Mapping[str, Any]) -> ServiceFacts:
+def _parse_service(service: Mapping[str, Any]) -> ServiceFacts:
     return ServiceFacts(
-        status=str(found["status"]),
-        controller=str((found.get("deploymentController") or {}).get("type") or _ROLLING),
-        desired=int(found["desiredCount"]),
-        running=int(found["runningCount"]),
-        providers=_parse_providers(found),
-        sets=tuple(
-            _parse_task_set(one, found.get("loadBalancers") or ())
-            for one in found.get("taskSets") or found.get("deployments") or ()
+        status=str(service["status"]),
+        controller=str(
+            (service.get("deploymentController") or {}).get("type") or _DEFAULT_CONTROLLER
         ),
-        rebalancing=str(found.get("availabilityZoneRebalancing") or ""),
-        short_arn=str(found.get("serviceArn")).count("/") == 1,
-        desired_later=replacement.tasks if (replacement := record_of_replacement(found)) else None,
-        described=found,
+        desired=int(service["desiredCount"]),
+        running=int(service["runningCount"]),
+        providers=_parse_providers(service),
+        sets=tuple(
+            _parse_task_set(task_set, service.get("loadBalancers") or ())
+            for task_set in service.get("taskSets") or service.get("deployments") or ()
+        ),
+        rebalancing=str(service.get("availabilityZoneRebalancing") or ""),
+        short_arn=str(service.get("serviceArn")).count("/") == 1,
+        desired_later=replacement.tasks
+        if (replacement := record_of_replacement(service))
+        else None,
+        described=service,
     )
 
 
-def _parse_task_set(found: Mapping[str, Any], balancers: Sequence[Mapping[str, Any]]) -> TaskSet:
-    """Parse a task set or a deployment. ``balancers``: the service's, for one that names none."""
-    vpc = (found.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
+def _parse_task_set(
+    task_set: Mapping[str, Any], service_balancers: Sequence[Mapping[str, Any]]
+) -> TaskSet:
+    """Parse a task set or a deployment. If it lists no load balancers, use the service's."""
+    vpc = (task_set.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
     return TaskSet(
-        id=str(found["id"]),
-        status=str(found["status"]),
-        steady=found.get("stabilityStatus", _STEADY) == _STEADY and not found.get("pendingCount"),
-        definition=str(found["taskDefinition"]),
-        platform=str(found.get("platformVersion") or ""),
-        running=int(found.get("runningCount") or 0),
-        wanted=int(found.get("computedDesiredCount") or found.get("desiredCount") or 0),
-        providers=_parse_providers(found),
+        id=str(task_set["id"]),
+        status=str(task_set["status"]),
+        steady=task_set.get("stabilityStatus", _STEADY) == _STEADY
+        and not task_set.get("pendingCount"),
+        definition=str(task_set["taskDefinition"]),
+        platform=str(task_set.get("platformVersion") or ""),
+        running=int(task_set.get("runningCount") or 0),
+        wanted=int(task_set.get("computedDesiredCount") or task_set.get("desiredCount") or 0),
+        providers=_parse_providers(task_set),
         placement=Placement(
             subnets=tuple(vpc.get("subnets") or ()),
             groups=tuple(vpc.get("securityGroups") or ()),
             public_ip=vpc.get("assignPublicIp") == "ENABLED",
         ),
-        on_demand_base=on_demand_base(capacity_of(found)),
+        on_demand_base=on_demand_base(capacity_of(task_set)),
         target_ports=tuple(
-            int(one.get("containerPort") or 0) for one in found.get("loadBalancers") or balancers
+            int(balancer.get("containerPort") or 0)
+            for balancer in task_set.get("loadBalancers") or service_balancers
         ),
     )
 
 
-def _parse_providers(found: Mapping[str, Any]) -> dict[str, int]:
-    """Capacity provider → weight. The launch type FARGATE means the provider of that name."""
-    strategy = capacity_of(found)
-    if not strategy and found.get("launchType") == "FARGATE":
+def _parse_providers(description: Mapping[str, Any]) -> dict[str, int]:
+    """Return the weight of each capacity provider of a service or task set. The FARGATE launch type
+    counts as the provider of that name."""
+    strategy = capacity_of(description)
+    if not strategy and description.get("launchType") == "FARGATE":
         return {"FARGATE": 1}
-    return {one.provider: one.weight for one in strategy}
+    return {entry.provider: entry.weight for entry in strategy}
 
 
-def _parse_definition(found: Mapping[str, Any]) -> Definition:
+def _parse_definition(definition: Mapping[str, Any]) -> Definition:
     return Definition(
-        arn=str(found["taskDefinitionArn"]),
-        containers=tuple(_parse_container(one) for one in found["containerDefinitions"]),
-        network_mode=str(found.get("networkMode") or "bridge"),
-        task_role=str(found.get("taskRoleArn") or ""),
-        execution_role=str(found.get("executionRoleArn") or ""),
-        described=found,
+        arn=str(definition["taskDefinitionArn"]),
+        containers=tuple(
+            _parse_container(container) for container in definition["containerDefinitions"]
+        ),
+        network_mode=str(definition.get("networkMode") or "bridge"),
+        task_role=str(definition.get("taskRoleArn") or ""),
+        execution_role=str(definition.get("executionRoleArn") or ""),
+        described=definition,
     )
 
 
-def _parse_container(found: Mapping[str, Any]) -> Container:
-    timeout = found.get("stopTimeout")
+def _parse_container(container: Mapping[str, Any]) -> Container:
+    timeout = container.get("stopTimeout")
     return Container(
-        name=str(found["name"]),
-        image=str(found["image"]),
-        ports=mapped_ports(found),
+        name=str(container["name"]),
+        image=str(container["image"]),
+        ports=mapped_ports(container),
         stop_timeout=None if timeout is None else int(timeout),
-        environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
-        secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
-        optional=found.get("essential") is False,
-        command=" ".join((*(found.get("entryPoint") or ()), *(found.get("command") or ()))),
-        health_command=" ".join((found.get("healthCheck") or {}).get("command") or ()),
+        environment={
+            variable["name"]: variable.get("value", "")
+            for variable in container.get("environment") or ()
+        },
+        secrets={secret["name"]: secret["valueFrom"] for secret in container.get("secrets") or ()},
+        optional=container.get("essential") is False,
+        command=" ".join((*(container.get("entryPoint") or ()), *(container.get("command") or ()))),
+        health_command=" ".join((container.get("healthCheck") or {}).get("command") or ()),
     )
 
 
 def mapped_ports(container: Mapping[str, Any]) -> frozenset[int]:
-    """The ports that a container definition maps, one by one or as ranges."""
+    """Return every port that a container definition maps, with ranges expanded."""
     ports: set[int] = set()
-    for one in container.get("portMappings") or ():
-        given = str(one.get("containerPort") or one.get("containerPortRange") or 0)
-        first, _, last = given.partition("-")
+    for mapping in container.get("portMappings") or ():
+        port_or_range = str(mapping.get("containerPort") or mapping.get("containerPortRange") or 0)
+        first, _, last = port_or_range.partition("-")
         ports.update(range(int(first), int(last or first) + 1))
     return frozenset(ports - {0})
 
@@ -317,12 +361,16 @@ def mapped_ports(container: Mapping[str, Any]) -> frozenset[int]:
 def check_service(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check cluster, service and task definition. An adopted service need not match ``[service]``,
-    which then only describes its tasks for rehearsals."""
+    """Check that the ECS cluster and service exist, and then check the service's settings and task
+    definition.
+
+    An adopted resource must exist even before the stacks do. An adopted service need not match
+    ``[service]``, which then only describes its tasks for rehearsals.
+    """
     names, adopt, fix = expected.names, expected.adopt, f"correct [names], or {checks.redeploy}"
     missing = f"ECS cluster {names.cluster} is missing or inactive"
-    not_yet = "" if adopt.cluster else pending.service
-    cluster = checks.value(facts[read_cluster], "cluster", missing, fix, not_yet)
+    pending_reason = "" if adopt.cluster else pending.service
+    cluster = checks.value(facts[read_cluster], "cluster", missing, fix, pending_reason)
     if cluster is not None:
         checks.ok("cluster", f"{names.cluster} is {cluster.status}")
     name = expected.ecs_service
@@ -332,50 +380,59 @@ def check_service(
             "correct cluster.services or names.cluster. All services must be in the same ECS "
             "cluster"
         )
-    of_service = pending.deployment if expected.configuration.created_for_ecs else pending.service
-    not_yet = "" if adopt.service else of_service
-    found = checks.value(facts[read_service], "service", missing, fix, not_yet)
-    if found is None:
-        checks.skip(because(f"ECS service {name} is missing or unreadable"), *_IN_SERVICE)
+    service_pending_reason = (
+        pending.deployment if expected.configuration.created_for_ecs else pending.service
+    )
+    pending_reason = "" if adopt.service else service_pending_reason
+    service = checks.value(facts[read_service], "service", missing, fix, pending_reason)
+    if service is None:
+        checks.skip(because(f"ECS service {name} is missing or unreadable"), *_SERVICE_CHECKS)
     else:
-        checks.ok("service", f"{name} is {found.status}")
-        if found.short_arn:
+        checks.ok("service", f"{name} is {service.status}")
+        if service.short_arn:
             checks.fail(
                 "ARN of the service",
                 "the service uses the short ARN format, which omits the cluster name",
-                _LONG_ARN,
+                _LONG_ARN_FIX,
             )
-        _service(checks, expected, found, cluster)
+        _check_service_settings(checks, expected, service, cluster)
     _definition(checks, expected, facts)
 
 
-def _service(
-    checks: Checklist, expected: Expected, found: ServiceFacts, cluster: ClusterFacts | None
+def _check_service_settings(
+    checks: Checklist, expected: Expected, service: ServiceFacts, cluster: ClusterFacts | None
 ) -> None:
+    """Check the service's deployment controller, desired count, stability, capacity providers and
+    platform version.
+
+    A different controller passes if the next deployment will switch it. Otherwise, the last three
+    checks are skipped.
+    """
     controller = expected.engine.controller
-    moves = expected.engine.takes_over(expected, found.controller)
+    will_switch = expected.engine.takes_over(expected, service.controller)
     next_step = (
         f"; deploy the {expected.names.root}-deployment stack, then run `quorumshift deploy`"
     )
     checks.require(
-        moves or found.controller == controller,
+        will_switch or service.controller == controller,
         "controller",
-        found.controller
-        + (f"{next_step} to switch the controller to {controller}" if moves else ""),
-        expected.engine.controller_fix(expected, found.controller),
+        service.controller
+        + (f"{next_step} to switch the controller to {controller}" if will_switch else ""),
+        expected.engine.controller_fix(expected, service.controller),
     )
     if not expected.per_node and expected.configuration.counts_votes:
-        _count(checks, expected, found)
-    if not moves and found.controller != controller:
+        _check_desired_count(checks, expected, service)
+    if not will_switch and service.controller != controller:
         checks.skip(
-            because(f"the service's deployment controller is not {controller}"), *_IN_SERVICE[2:]
+            because(f"the service's deployment controller is not {controller}"),
+            *_SERVICE_CHECKS[2:],
         )
         return
-    _steady(checks, found)
-    _providers(checks, expected, found, cluster)
-    platform = found.primary.platform if found.primary else ""
+    _check_steady_state(checks, service)
+    _check_capacity_providers(checks, expected, service, cluster)
+    platform = service.primary.platform if service.primary else ""
     checks.advise(
-        _reads_keys(platform),
+        _supports_json_secret_keys(platform),
         "platform version",
         platform or "LATEST",
         "use LATEST, or 1.4.0 or later. Older platform versions can't read individual keys from "
@@ -384,23 +441,30 @@ def _service(
     )
 
 
-def _count(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
-    later = found.desired_later
-    tasks = found.desired if later is None else later
+def _check_desired_count(checks: Checklist, expected: Expected, service: ServiceFacts) -> None:
+    """Check that there are at least three tasks, and an odd number of either tasks or voters.
+    During a node replacement, check the count that will be restored."""
+    restored_count = service.desired_later
+    tasks = service.desired if restored_count is None else restored_count
     voters = expected.raft.policy.wanted_voters(tasks) or tasks
     checks.require(
         tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
-        f"{counted(found.desired, 'task')} ({expected.service.desired_count} in the configuration)"
-        + ("" if later is None else f"; returns to {later} after the node replacement"),
+        f"{counted(service.desired, 'task')} ({expected.service.desired_count} in the configuration)"
+        + (
+            ""
+            if restored_count is None
+            else f"; returns to {restored_count} after the node replacement"
+        ),
         "set the desired count to 3, 5, 7 or 9 with `aws ecs update-service "
         f"{expected.cli_options} --desired-count`, or adjust the auto scaling limits. Fewer than "
         "3 nodes can't survive a failure, and an even count adds no fault tolerance",
     )
 
 
-def _steady(checks: Checklist, found: ServiceFacts) -> None:
-    primary = found.primary
+def _check_steady_state(checks: Checklist, service: ServiceFacts) -> None:
+    """Check that the primary task set is stable and runs all of its tasks."""
+    primary = service.primary
     if primary is None:
         checks.fail(
             "steady",
@@ -419,192 +483,237 @@ def _steady(checks: Checklist, found: ServiceFacts) -> None:
     )
 
 
-def _providers(
-    checks: Checklist, expected: Expected, found: ServiceFacts, cluster: ClusterFacts | None
+def _check_capacity_providers(
+    checks: Checklist, expected: Expected, service: ServiceFacts, cluster: ClusterFacts | None
 ) -> None:
-    has = found.primary.providers if found.primary else found.providers
-    base = found.primary.on_demand_base if found.primary else 0
-    name, shown = "capacity providers", _shown(has, base) or "none"
-    # A service that runs may have the launch type FARGATE, which needs no provider.
-    unknown = set(has) - cluster.providers if cluster and not expected.in_place else set()
-    wanted = {one: weight for one, weight in expected.service.capacity_providers.items() if weight}
-    if unknown:
-        fix = (
-            f"add {join_sorted(unknown)} to the cluster (`aws ecs put-cluster-capacity-providers`)"
-        )
+    """Check that the service's capacity providers are associated with the cluster and, unless the
+    service is adopted, match the configuration."""
+    actual = service.primary.providers if service.primary else service.providers
+    base = service.primary.on_demand_base if service.primary else 0
+    name, finding = "capacity providers", _format_strategy(actual, base) or "none"
+    # A guarded service may use the FARGATE launch type, which needs no provider in the cluster.
+    unassociated = set(actual) - cluster.providers if cluster and not expected.in_place else set()
+    configured = {
+        provider: weight
+        for provider, weight in expected.service.capacity_providers.items()
+        if weight
+    }
+    if unassociated:
+        fix = f"add {join_sorted(unassociated)} to the cluster (`aws ecs put-cluster-capacity-providers`)"
         checks.fail(
-            name, f"{shown}; {join_sorted(unknown)} is not associated with the ECS cluster", fix
+            name,
+            f"{finding}; {join_sorted(unassociated)} is not associated with the ECS cluster",
+            fix,
         )
         return
     checks.require(
-        expected.adopt.service or (_same(has, wanted) and base == expected.service.on_demand_base),
+        expected.adopt.service
+        or (_is_same_strategy(actual, configured) and base == expected.service.on_demand_base),
         name,
-        shown,
-        f"the configuration file specifies {_shown(wanted, expected.service.on_demand_base)}. "
+        finding,
+        f"the configuration file specifies {_format_strategy(configured, expected.service.on_demand_base)}. "
         "Correct service.capacity_providers and on_demand_base, or recreate the service. "
         "Deployments don't change a service's capacity providers",
     )
 
 
-def _same(has: Mapping[str, int], wanted: Mapping[str, int]) -> bool:
+def _is_same_strategy(actual: Mapping[str, int], configured: Mapping[str, int]) -> bool:
     """Whether two capacity provider strategies match. A single provider's weight is ignored."""
-    used = {one: weight for one, weight in has.items() if weight}
-    return used.keys() == wanted.keys() and (len(wanted) == 1 or used == wanted)
+    used = {provider: weight for provider, weight in actual.items() if weight}
+    return used.keys() == configured.keys() and (len(configured) == 1 or used == configured)
 
 
-def _shown(providers: Mapping[str, int], base: int) -> str:
-    """Format a capacity provider strategy: ``FARGATE_SPOT 1, after 3 on demand``."""
+def _format_strategy(providers: Mapping[str, int], base: int) -> str:
+    """Format a capacity provider strategy, as in ``FARGATE_SPOT 1, with an on-demand base of
+    3``."""
     weights = ((name, weight) for name, weight in sorted(providers.items()) if weight)
     text = ", ".join(f"{name} {weight}" for name, weight in weights)
     return (f"{text}, with an on-demand base of {base}") if base else text
 
 
-def _reads_keys(platform: str) -> bool:
+def _supports_json_secret_keys(platform: str) -> bool:
+    """Whether this Fargate platform version can read a single key from a JSON secret."""
     if platform in ("", "LATEST"):
         return True
     parts = platform.split(".")
-    return all(part.isdigit() for part in parts) and tuple(map(int, parts)) >= _JSON_KEYS
+    return (
+        all(part.isdigit() for part in parts)
+        and tuple(map(int, parts)) >= _MIN_JSON_SECRET_PLATFORM
+    )
 
 
 def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """Check that the running revision is active and has the expected family, network mode and
+    container. Then check that container's settings.
+
+    ``names.family`` applies only to the first ECS service, so the other services may use any
+    family.
+    """
     name = "task definition"
     if facts[read_service].value is None:
-        checks.skip(because("the ECS service is missing or unreadable"), name, *_IN_DEFINITION)
+        checks.skip(because("the ECS service is missing or unreadable"), name, *_DEFINITION_CHECKS)
         return
     missing, fix = ("the running revision was deregistered or deleted"), "deploy an active revision"
-    found = checks.value(facts[read_definition], name, missing, fix)
-    if found is None:
-        checks.skip(because("the task definition could not be read"), *_IN_DEFINITION)
+    definition = checks.value(facts[read_definition], name, missing, fix)
+    if definition is None:
+        checks.skip(because("the task definition could not be read"), *_DEFINITION_CHECKS)
         return
-    has_family = found.short.partition(":")[0]
-    first = expected.ecs_service == expected.configuration.ecs_services[0]
-    family = expected.names.family if first else has_family
+    actual_family = definition.short.partition(":")[0]
+    is_first_service = expected.ecs_service == expected.configuration.ecs_services[0]
+    family = expected.names.family if is_first_service else actual_family
     modes = ("awsvpc", "host", "bridge") if expected.in_place else ("awsvpc",)
     checks.require(
-        found.network_mode in modes and has_family == family,
+        definition.network_mode in modes and actual_family == family,
         name,
-        f"{found.short}, network mode {found.network_mode}",
+        f"{definition.short}, network mode {definition.network_mode}",
         f"expected family {family} and network mode {' or '.join(modes)}. Correct names.family, "
         "or register and deploy a matching revision",
     )
-    wanted, container = expected.service.container, found.deployed(expected)
-    has = join_sorted(one.name for one in found.containers)
+    expected_name, container = expected.service.container, definition.deployed(expected)
+    container_names = join_sorted(candidate.name for candidate in definition.containers)
     checks.require(
         container is not None,
         "container",
-        container.name if container else f"not found; the task definition contains {has}",
-        f"correct service.container, or register a revision with a container named {wanted}"
-        if first
+        container.name
+        if container
+        else f"not found; the task definition contains {container_names}",
+        f"correct service.container, or register a revision with a container named {expected_name}"
+        if is_first_service
         else "add the server container's name to cluster.other_containers",
     )
     if container is None:
         checks.skip(
-            because(f"the task definition has no container named {wanted}"), *_IN_DEFINITION[1:]
+            because(f"the task definition has no container named {expected_name}"),
+            *_DEFINITION_CHECKS[1:],
         )
     else:
-        _container(checks, expected, facts, found, container)
+        _container(checks, expected, facts, definition, container)
 
 
 def _container(
-    checks: Checklist, expected: Expected, facts: Facts, found: Definition, container: Container
+    checks: Checklist,
+    expected: Expected,
+    facts: Facts,
+    definition: Definition,
+    container: Container,
 ) -> None:
-    _mapped(checks, expected, facts, found)
-    node = found.running_raft(expected.raft_ports, container.name) or container
-    of_node = "" if node is container else (f" for {node.name}")
-    _stop_timeout(checks, expected, node, of_node)
-    if node.optional:
+    """Check the ports, stop timeout, secrets and variables, and that the server's container is
+    essential.
+
+    ``container`` is the one whose image is deployed. The Raft server may run in a different
+    container.
+    """
+    _check_port_mappings(checks, expected, facts, definition)
+    server_container = definition.running_raft(expected.raft_ports, container.name) or container
+    container_note = "" if server_container is container else (f" for {server_container.name}")
+    _check_stop_timeout(checks, expected, server_container, container_note)
+    if server_container.optional:
         checks.advise(
             False,
             "essential",
-            f"container {node.name} isn't essential, so ECS won't replace the task if the server "
+            f"container {server_container.name} isn't essential, so ECS won't replace the task if the server "
             "crashes",
-            f"register and deploy a revision in which {node.name} is essential",
+            f"register and deploy a revision in which {server_container.name} is essential",
             lenient=expected.in_place,
         )
-    _secrets(checks, expected, found, container)
-    _variables(checks, expected, container)
+    _check_plain_text_secrets(checks, expected, definition, container)
+    _check_required_variables(checks, expected, container)
 
 
-def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definition) -> None:
-    """Check the port mappings of all containers, which share the task's address. With awsvpc only
-    the load balancer's port needs one, so an adopted service may lack the others."""
+def _check_port_mappings(
+    checks: Checklist, expected: Expected, facts: Facts, definition: Definition
+) -> None:
+    """Check that the task definition maps the required ports, and that the load balancer forwards
+    only to ``service.port``.
+
+    Any container may map a port, since they share the task's address. In awsvpc mode, only the load
+    balancer's port needs a mapping, so an adopted service may omit the others.
+    """
     service, primary = expected.service, facts[read_service].required.primary
-    mapped = {port for one in found.containers for port in one.ports}
-    served = () if expected.in_place else (service.port, service.health[0])
-    needed = {*served, *expected.raft_ports}
-    lacking, shown = needed - mapped, mapped if len(mapped) <= _MOST_PORTS else mapped & needed
-    seen = (f"the task definition maps {numbers(shown) or 'no ports'}") + (
-        f" (missing {numbers(lacking)})" if lacking else ""
+    mapped = {port for container in definition.containers for port in container.ports}
+    traffic_ports = () if expected.in_place else (service.port, service.health[0])
+    needed = {*traffic_ports, *expected.raft_ports}
+    unmapped, listed_ports = (
+        needed - mapped,
+        mapped if len(mapped) <= _MAX_LISTED_PORTS else mapped & needed,
     )
-    targets = primary.target_ports if primary and expected.has_load_balancer else ()
-    if len(targets) > 1:
+    finding = (f"the task definition maps {numbers(listed_ports) or 'no ports'}") + (
+        f" (missing {numbers(unmapped)})" if unmapped else ""
+    )
+    target_ports = primary.target_ports if primary and expected.has_load_balancer else ()
+    if len(target_ports) > 1:
         checks.fail(
             "ports",
-            f"the tasks are registered in {len(targets)} target groups, but a deployment can "
+            f"the tasks are registered in {len(target_ports)} target groups, but a deployment can "
             "shift traffic for only one",
             SECOND_SERVICE,
         )
-    elif targets and service.port not in targets:
-        seen = (
-            f"the load balancer forwards to port {targets[0]}, but service.port is {service.port}"
-        )
-        checks.fail("ports", seen, f"set service.port = {targets[0]}")
-    elif lacking and expected.adopt.service and (service.port in mapped or expected.in_place):
+    elif target_ports and service.port not in target_ports:
+        finding = f"the load balancer forwards to port {target_ports[0]}, but service.port is {service.port}"
+        checks.fail("ports", finding, f"set service.port = {target_ports[0]}")
+    elif unmapped and expected.adopt.service and (service.port in mapped or expected.in_place):
         checks.skip(
-            f"{seen}. The Raft checks show whether the nodes respond on those ports", "ports"
+            f"{finding}. The Raft checks show whether the nodes respond on those ports", "ports"
         )
     else:
         fix = "correct the ports in [service] and [raft], or register a revision that maps them"
-        checks.require(not lacking, "ports", seen, fix)
+        checks.require(not unmapped, "ports", finding, fix)
 
 
-def _stop_timeout(checks: Checklist, expected: Expected, node: Container, whose: str) -> None:
-    """Check the stop timeout: the time between SIGTERM and SIGKILL when AWS stops a task."""
-    timeout = FARGATE_SECONDS if node.stop_timeout is None else node.stop_timeout
-    wanted = DEPARTURE_SECONDS if expected.adopt.service else expected.service.stop_timeout_seconds
+def _check_stop_timeout(
+    checks: Checklist, expected: Expected, container: Container, container_note: str
+) -> None:
+    """Check that the server has enough time between SIGTERM and SIGKILL to leave the cluster.
+    ``container_note`` names the container in the result, and may be empty."""
+    timeout = FARGATE_SECONDS if container.stop_timeout is None else container.stop_timeout
+    min_timeout = (
+        DEPARTURE_SECONDS if expected.adopt.service else expected.service.stop_timeout_seconds
+    )
     checks.advise(
-        timeout >= wanted,
+        timeout >= min_timeout,
         "stop timeout",
-        f"{timeout} s{whose} (a leader needs {DEPARTURE_SECONDS} s to transfer leadership and "
+        f"{timeout} s{container_note} (a leader needs {DEPARTURE_SECONDS} s to transfer leadership and "
         "leave the cluster)",
-        f"register and deploy a revision with stopTimeout {wanted}, so that ECS doesn't kill a "
+        f"register and deploy a revision with stopTimeout {min_timeout}, so that ECS doesn't kill a "
         "node while it's still a voter",
         lenient=expected.in_place,
     )
 
 
-def _secrets(
-    checks: Checklist, expected: Expected, found: Definition, container: Container
+def _check_plain_text_secrets(
+    checks: Checklist, expected: Expected, definition: Definition, container: Container
 ) -> None:
-    plain = [
+    """Check that no container has a plain-text variable that looks like a secret."""
+    exposed_names = [
         name
-        for one in found.containers
-        for name, value in one.environment.items()
+        for task_container in definition.containers
+        for name, value in task_container.environment.items()
         if looks_secret(name, value) and name not in expected.service.not_secret
     ]
-    where = "the container's `secrets`" if expected.adopt.service else "[service.secrets]"
+    destination = "the container's `secrets`" if expected.adopt.service else "[service.secrets]"
     checks.advise(
-        not plain,
+        not exposed_names,
         "secrets",
-        f"{join_sorted(plain)} in plain text"
-        if plain
+        f"{join_sorted(exposed_names)} in plain text"
+        if exposed_names
         else f"none in plain text, {len(container.secrets)} by reference",
         "rotate the secret, because anyone who can describe task definitions can read it. Store "
-        f"the new value in Secrets Manager, reference it in {where}, and register a new revision. "
+        f"the new value in Secrets Manager, reference it in {destination}, and register a new revision. "
         "If the variable isn't a secret, add it to service.not_secret",
         lenient=expected.in_place,
     )
 
 
-def _variables(checks: Checklist, expected: Expected, container: Container) -> None:
-    wanted = expected.environment
-    wrong = lacking(wanted, container.environment)
+def _check_required_variables(checks: Checklist, expected: Expected, container: Container) -> None:
+    """Check that the container sets the environment variables that the dialect requires."""
+    required = expected.environment
+    mismatched = lacking(required, container.environment)
     checks.require(
-        not wrong,
+        not mismatched,
         "variables",
-        f"{join_sorted(wrong)} is missing or has the wrong value for {expected.dialect.name}"
-        if wrong
+        f"{join_sorted(mismatched)} is missing or has the wrong value for {expected.dialect.name}"
+        if mismatched
         else "all required environment variables are set",
-        f"register a revision with {join_sorted(f'{name}={wanted[name]}' for name in wrong)}. "
+        f"register a revision with {join_sorted(f'{name}={required[name]}' for name in mismatched)}. "
         "Otherwise, green nodes would become voters automatically, so the deployment is rejected",
     )

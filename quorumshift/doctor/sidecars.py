@@ -1,4 +1,10 @@
-"""Drafts the containers whose health checks answer for a server without HTTP."""
+"""Drafts sidecar containers whose ECS health checks report the state of a server that has no HTTP
+API.
+
+Each sidecar answers one *question* about its node: ``ready`` (has the node caught up?), ``spare``
+(can the cluster do without it?) or ``leader``. A *recipe* holds a server's script for each
+question.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +18,19 @@ from quorumshift.config.service import looks_secret
 from quorumshift.doctor.service import Container, Definition
 
 UNWRITTEN = "YOUR_COMMAND"
-"""Stands for a question that a recipe lacks. Left as it is, it fails."""
-_INHERITED = ("image", "repositoryCredentials", "logConfiguration")
+"""Stands in for a script that a recipe lacks. The health check fails until the operator replaces
+it."""
+_INHERITED_KEYS = ("image", "repositoryCredentials", "logConfiguration")
+"""The settings that a sidecar copies from the server's container."""
 
 
 @dataclass(frozen=True, slots=True)
 class Recipe:
-    """How to ask one sort of server. ``Sidecars`` fills in the placeholders of its scripts."""
+    """The sidecar scripts and settings for one type of server. ``Sidecars`` fills in the
+    placeholders."""
 
     servers: Sequence[str] = ()
-    """The presets that it is for."""
+    """The presets that use this recipe."""
     note: str = ""
     """What the operator must know before pasting."""
     ready: str = UNWRITTEN
@@ -30,18 +39,20 @@ class Recipe:
     program: Sequence[str] = ("sleep", "infinity")
     """The container's main process."""
     check: str = "{question}"
-    """Its health check, for a shell."""
+    """The health check's shell command. ``{question}`` stands for the question's script."""
     variables: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    """A variable that the scripts read → its other names in the server's container."""
+    """Maps each variable that the scripts read to its alternative names in the server's
+    container."""
     seconds: int = 5
     """The interval of the check, and its timeout. ECS allows no shorter interval."""
     megabytes: int = 16
-    """What a container reserves if the task has no size."""
+    """The memory that a sidecar reserves if the task definition sets no task-level memory."""
 
 
 @dataclass(frozen=True, slots=True)
 class Sidecars:
-    """The containers for one task definition, in which ``server`` runs one of so many ``nodes``."""
+    """Builds the sidecars for one task definition. ``server`` is the container that runs the node,
+    and ``nodes`` is the size of the cluster."""
 
     recipe: Recipe
     raft: Raft
@@ -50,34 +61,40 @@ class Sidecars:
     server: Container
 
     def container(self, question: str, name: str) -> dict[str, Any]:
-        """Return the definition of the container ``name``, which answers this question."""
+        """Build the ECS definition of the sidecar ``name``, whose health check answers
+        ``question``. The sidecar reuses the server's image, and the variables that the scripts
+        need."""
         recipe = self.recipe
         task = self.definition.described
-        own = next(
-            each for each in task["containerDefinitions"] if each["name"] == self.server.name
+        server_definition = next(
+            container
+            for container in task["containerDefinitions"]
+            if container["name"] == self.server.name
         )
-        plain = self._variables(self.server.environment)
-        referenced = self._variables(self.server.secrets)
-        optional: dict[str, Any] = {
+        environment = self._select_variables(self.server.environment)
+        secrets = self._select_variables(self.server.secrets)
+        optional_keys: dict[str, Any] = {
             "environment": [
                 {"name": key, "value": value}
-                for key, value in plain.items()
+                for key, value in environment.items()
                 if key not in self.withheld
             ],
-            "secrets": [{"name": key, "valueFrom": arn} for key, arn in referenced.items()],
+            "secrets": [{"name": key, "valueFrom": arn} for key, arn in secrets.items()],
             "links": sorted({*self._hosts.values()} - {"localhost"}),
             "memoryReservation": 0 if task.get("memory") else recipe.megabytes,
-            **{key: own.get(key) for key in _INHERITED},
+            **{key: server_definition.get(key) for key in _INHERITED_KEYS},
         }
-        if (optional["logConfiguration"] or {}).get("logDriver") != "awslogs":
-            del optional["logConfiguration"]  # the options of other drivers may hold a key
-        check = self._script(recipe.check, question, name)
+        if (optional_keys["logConfiguration"] or {}).get("logDriver") != "awslogs":
+            del optional_keys[
+                "logConfiguration"
+            ]  # the options of other drivers may hold an API key
+        check = self._render_script(recipe.check, question, name)
         return {
             "name": name,
             "essential": False,
-            **{key: value for key, value in optional.items() if value},
-            "entryPoint": [self._script(word, question, name) for word in recipe.program],
-            "stopTimeout": 2,  # as process 1 it ignores SIGTERM
+            **{key: value for key, value in optional_keys.items() if value},
+            "entryPoint": [self._render_script(word, question, name) for word in recipe.program],
+            "stopTimeout": 2,  # the program runs as PID 1, so it ignores SIGTERM
             "healthCheck": {
                 "command": ["CMD-SHELL", f"{check} || exit 1"],
                 "interval": recipe.seconds,
@@ -88,32 +105,36 @@ class Sidecars:
 
     @property
     def withheld(self) -> list[str]:
-        """The variables that are left out, because the server has their secret in plain text."""
+        """The variables that aren't copied to the sidecars, because they look like plain-text
+        secrets."""
         return [
             key
-            for key, value in self._variables(self.server.environment).items()
+            for key, value in self._select_variables(self.server.environment).items()
             if any(looks_secret(name, value) for name in (key, *self.recipe.variables[key]))
         ]
 
-    def _variables(self, given: Mapping[str, str]) -> dict[str, str]:
-        """Return those of the server's variables that the scripts read, by the scripts' names."""
+    def _select_variables(self, server_variables: Mapping[str, str]) -> dict[str, str]:
+        """Pick the server's variables that the scripts read, keyed by the names that the scripts
+        use. An exact name wins over an alias."""
         return {
-            key: given[name]
-            for key, others in self.recipe.variables.items()
-            for name in (*others, key)
-            if name in given
+            key: server_variables[name]
+            for key, aliases in self.recipe.variables.items()
+            for name in (*aliases, key)
+            if name in server_variables
         }
 
     @property
     def _hosts(self) -> dict[str, str]:
-        """Where the two ports are. On a bridge the containers of a task share no address."""
+        """The hostnames at which a sidecar reaches the server's client port and peer port. In
+        bridge mode, a task's containers don't share an address, so these are container names."""
         if self.definition.network_mode in ("awsvpc", "host"):
             return {"host": "localhost", "peer_host": "localhost"}
         peer = self.definition.running_raft([self.raft.peer_port], "") or self.server
         return {"host": self.server.name, "peer_host": peer.name}
 
-    def _script(self, text: str, question: str, name: str) -> str:
-        """Fill a script in, and put it on one line."""
+    def _render_script(self, template: str, question: str, name: str) -> str:
+        """Fill in a template's placeholders, including the script for ``question``, and collapse
+        the result to one line."""
         values = {
             **self._hosts,
             "name": name,
@@ -122,5 +143,5 @@ class Sidecars:
             "peer_port": self.raft.peer_port,
             "replicas": min(self.nodes - 1, 2),
         }
-        text = text.replace("{question}", getattr(self.recipe, question))
-        return " ".join(re.sub(r"\{(\w+)\}", lambda found: str(values[found[1]]), text).split())
+        template = template.replace("{question}", getattr(self.recipe, question))
+        return " ".join(re.sub(r"\{(\w+)\}", lambda match: str(values[match[1]]), template).split())

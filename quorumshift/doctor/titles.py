@@ -28,5 +28,5 @@ TITLES = {
 
 def title_of(name: str) -> str:
     """Return the title for a name, keeping any list of services that follows it."""
-    bare, bracket, services = name.partition(" (")
-    return TITLES.get(bare, bare) + bracket + services
+    check_name, bracket, services = name.partition(" (")
+    return TITLES.get(check_name, check_name) + bracket + services

@@ -1,4 +1,8 @@
-"""Reads the VPC: its subnets with their routes, its security groups and its endpoints."""
+"""Reads the VPC's subnets, routes, security groups and endpoints, for the network checks.
+
+A resource is *adopted* if ``[adopt]`` lists it, and *in use* if the tasks, the load balancer or the
+Observe Lambda function use it.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +21,9 @@ from quorumshift.doctor.queries import Aws, query
 from quorumshift.doctor.service import Placement, read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
 
-_INTERNET_GATEWAY = "igw-"
-_DEFAULT = ("0.0.0.0/0", "::/0")
-_LEADS_TO = (
+_INTERNET_GATEWAY_PREFIX = "igw-"
+_DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0")
+_ROUTE_TARGET_KEYS = (
     *("NatGatewayId", "GatewayId", "TransitGatewayId", "NetworkInterfaceId", "InstanceId"),
     *(
         "VpcPeeringConnectionId",
@@ -29,18 +33,18 @@ _LEADS_TO = (
     ),
     "CoreNetworkArn",
 )
-_SERVICE = re.compile(r"amazonaws\.[a-z0-9-]+\.(.+)")
-_NONE = ("InvalidSubnetID.NotFound", "InvalidGroup.NotFound", "InvalidVpcID.NotFound")
+_ENDPOINT_SERVICE_NAME = re.compile(r"amazonaws\.[a-z0-9-]+\.(.+)")
+_NOT_FOUND_CODES = ("InvalidSubnetID.NotFound", "InvalidGroup.NotFound", "InvalidVpcID.NotFound")
 
 
 @dataclass(frozen=True, slots=True)
 class Subnet:
-    """A subnet.
+    """A subnet and its default route.
 
-    ``cidr``: its IPv4 addresses; empty: it only has IPv6.
-    ``gateway``: the id of its default route's target; empty: it has none.
-    ``public_addresses``: those of that gateway, if they are known.
-    ``table``: the id of its route table.
+    ``cidr``: the IPv4 range, or an empty string for an IPv6-only subnet.
+    ``gateway``: the ID of the default route's target, or an empty string without a default route.
+    ``public_addresses``: that gateway's public IP addresses, if they are known.
+    ``table``: the ID of the route table.
     """
 
     id: str
@@ -54,8 +58,12 @@ class Subnet:
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """The rest of the VPC. ``ranges``: all its IPv4 addresses. ``with_nat``: in each zone a subnet
-    whose default route leads to a NAT gateway."""
+    """The details of the whole VPC that are needed to suggest a fix for a subnet without internet
+    access.
+
+    ``ranges``: all of the VPC's IPv4 ranges.
+    ``with_nat``: the IDs of subnets that route to a NAT gateway, at most one per zone.
+    """
 
     ranges: tuple[str, ...]
     with_nat: tuple[str, ...]
@@ -66,7 +74,7 @@ class SecurityGroupRule:
     """A rule of a security group.
 
     ``protocol``: ``tcp``, a number, or ``-1`` for all.
-    ``first``, ``last``: its port range; -1: all ports.
+    ``first``, ``last``: the port range, or -1 for all ports.
     ``groups``, ``cidrs``, ``lists``: the security groups, address ranges and prefix lists on the
     other side. The addresses of a prefix list are not read.
     """
@@ -93,7 +101,7 @@ class SecurityGroup:
 class Endpoint:
     """A VPC endpoint. A gateway has no security groups, and needs no private DNS.
 
-    ``tables``: the route tables of a gateway; ``None``: it is an interface.
+    ``tables``: a gateway endpoint's route tables, or ``None`` for an interface endpoint.
     ``is_limited``: its policy does not allow everything to everybody.
     """
 
@@ -104,169 +112,237 @@ class Endpoint:
     is_limited: bool = False
 
 
-@query("ec2:DescribeVpcs", absent=_NONE)
+@query("ec2:DescribeVpcs", absent=_NOT_FOUND_CODES)
 def read_vpc(aws: Aws) -> str | None:
     """Read the id of the adopted VPC."""
     vpc = aws.expected.adopt.vpc
     return str(aws("ec2").describe_vpcs(VpcIds=[vpc])["Vpcs"][0]["VpcId"]) if vpc else None
 
 
-@query("ec2:DescribeSubnets", "ec2:DescribeRouteTables", "ec2:DescribeNatGateways", absent=_NONE)
+@query(
+    "ec2:DescribeSubnets",
+    "ec2:DescribeRouteTables",
+    "ec2:DescribeNatGateways",
+    absent=_NOT_FOUND_CODES,
+)
 def read_subnets(aws: Aws) -> Mapping[str, Subnet] | None:
     """Read the subnets that are in use or adopted. Those that do not exist are left out."""
-    ids = {*aws.expected.adopt.subnets, *(one for at in _placements(aws) for one in at.subnets)}
-    found = _describe(aws, "describe_subnets", "Subnets", "subnet-id", ids)
-    routes = _routes(aws, {str(one["VpcId"]) for one in found})
-    public = _public_addresses(aws, {one for one, _ in routes.values() if one.startswith("nat-")})
-    return {str(one["SubnetId"]): _parse_subnet(one, routes, public) for one in found} or None
-
-
-@query("ec2:DescribeVpcs", "ec2:DescribeSubnets", "ec2:DescribeRouteTables", absent=_NONE)
-def read_surroundings(aws: Aws) -> Surroundings | None:
-    """Read the rest of the VPC, if a subnet that is in use has no way out."""
-    used = (aws[read_subnets].value or {}).values()
-    if not (vpcs := {one.vpc for one in used if not leads_out(one)}):
-        return None
-    described, routes = _describe(aws, "describe_vpcs", "Vpcs", "vpc-id", vpcs), _routes(aws, vpcs)
-    ranges = {one["CidrBlock"] for one in described} | {
-        each["CidrBlock"]
-        for one in described
-        for each in one.get("CidrBlockAssociationSet") or ()
-        if each["CidrBlockState"]["State"] == "associated"
+    ids = {
+        *aws.expected.adopt.subnets,
+        *(subnet_id for placement in _list_placements(aws) for subnet_id in placement.subnets),
     }
-    found = _describe(aws, "describe_subnets", "Subnets", "vpc-id", vpcs)
-    subnets = (_parse_subnet(one, routes, {}) for one in found)
-    in_zone = {one.zone: one.id for one in subnets if one.cidr and one.gateway.startswith("nat-")}
-    return Surroundings(tuple(sorted(ranges)), tuple(sorted(in_zone.values())))
+    subnets = _describe_by_filter(aws, "describe_subnets", "Subnets", "subnet-id", ids)
+    routes = _fetch_default_routes(aws, {str(subnet["VpcId"]) for subnet in subnets})
+    public_addresses = _fetch_nat_addresses(
+        aws, {gateway for gateway, _ in routes.values() if gateway.startswith("nat-")}
+    )
+    return {
+        str(subnet["SubnetId"]): _parse_subnet(subnet, routes, public_addresses)
+        for subnet in subnets
+    } or None
+
+
+@query(
+    "ec2:DescribeVpcs", "ec2:DescribeSubnets", "ec2:DescribeRouteTables", absent=_NOT_FOUND_CODES
+)
+def read_surroundings(aws: Aws) -> Surroundings | None:
+    """Read the VPC's address ranges and NAT subnets, but only if a subnet in use has no outbound
+    route for private addresses."""
+    used_subnets = (aws[read_subnets].value or {}).values()
+    if not (vpc_ids := {subnet.vpc for subnet in used_subnets if not leads_out(subnet)}):
+        return None
+    vpc_descriptions, routes = (
+        _describe_by_filter(aws, "describe_vpcs", "Vpcs", "vpc-id", vpc_ids),
+        _fetch_default_routes(aws, vpc_ids),
+    )
+    ranges = {vpc["CidrBlock"] for vpc in vpc_descriptions} | {
+        association["CidrBlock"]
+        for vpc in vpc_descriptions
+        for association in vpc.get("CidrBlockAssociationSet") or ()
+        if association["CidrBlockState"]["State"] == "associated"
+    }
+    subnet_descriptions = _describe_by_filter(aws, "describe_subnets", "Subnets", "vpc-id", vpc_ids)
+    subnets = (_parse_subnet(subnet, routes, {}) for subnet in subnet_descriptions)
+    nat_subnet_by_zone = {
+        subnet.zone: subnet.id
+        for subnet in subnets
+        if subnet.cidr and subnet.gateway.startswith("nat-")
+    }
+    return Surroundings(tuple(sorted(ranges)), tuple(sorted(nat_subnet_by_zone.values())))
 
 
 def leads_out(subnet: Subnet, *, public: bool = False) -> bool:
-    """``public``: for one that has a public address."""
-    return bool(subnet.gateway) and (public or not subnet.gateway.startswith(_INTERNET_GATEWAY))
+    """Whether the subnet has a usable default route. An internet gateway counts only if the client
+    has a public IP address (``public``)."""
+    return bool(subnet.gateway) and (
+        public or not subnet.gateway.startswith(_INTERNET_GATEWAY_PREFIX)
+    )
 
 
-@query("ec2:DescribeSecurityGroups", absent=_NONE)
+@query("ec2:DescribeSecurityGroups", absent=_NOT_FOUND_CODES)
 def read_security_groups(aws: Aws) -> Mapping[str, SecurityGroup] | None:
-    """Read the security groups that are in use or adopted."""
+    """Read the security groups that are in use, adopted or attached to a VPC endpoint."""
     ids = {
         *aws.expected.adopt.security_groups,
-        *(one for at in _placements(aws) for one in at.groups),
-        *(one for at in (aws[read_endpoints].value or {}).values() for one in at.groups),
+        *(group_id for placement in _list_placements(aws) for group_id in placement.groups),
+        *(
+            group_id
+            for endpoint in (aws[read_endpoints].value or {}).values()
+            for group_id in endpoint.groups
+        ),
     }
     return {
-        str(one["GroupId"]): SecurityGroup(
-            id=str(one["GroupId"]),
-            vpc=str(one["VpcId"]),
-            inbound=tuple(map(_parse_rule, one.get("IpPermissions") or ())),
-            outbound=tuple(map(_parse_rule, one.get("IpPermissionsEgress") or ())),
+        str(group["GroupId"]): SecurityGroup(
+            id=str(group["GroupId"]),
+            vpc=str(group["VpcId"]),
+            inbound=tuple(map(_parse_rule, group.get("IpPermissions") or ())),
+            outbound=tuple(map(_parse_rule, group.get("IpPermissionsEgress") or ())),
         )
-        for one in _describe(aws, "describe_security_groups", "SecurityGroups", "group-id", ids)
+        for group in _describe_by_filter(
+            aws, "describe_security_groups", "SecurityGroups", "group-id", ids
+        )
     } or None
 
 
 @query("ec2:DescribeVpcEndpoints")
 def read_endpoints(aws: Aws) -> Mapping[str, Endpoint]:
-    """Read the available VPC endpoints: ``com.amazonaws.us-east-1.ecr.api`` → ``ecr.api``."""
-    vpcs = {one.vpc for one in (aws[read_subnets].value or {}).values()} | {aws.expected.adopt.vpc}
-    found = _describe(aws, "describe_vpc_endpoints", "VpcEndpoints", "vpc-id", vpcs - {""})
-    available = (one for one in found if str(one.get("State")).lower() == "available")
+    """Read the available VPC endpoints by short service name, such as ``ecr.api`` for
+    ``com.amazonaws.us-east-1.ecr.api``."""
+    vpcs = {subnet.vpc for subnet in (aws[read_subnets].value or {}).values()} | {
+        aws.expected.adopt.vpc
+    }
+    endpoints = _describe_by_filter(
+        aws, "describe_vpc_endpoints", "VpcEndpoints", "vpc-id", vpcs - {""}
+    )
+    available = (
+        endpoint for endpoint in endpoints if str(endpoint.get("State")).lower() == "available"
+    )
     return {
-        name[1]: Endpoint(
-            one.get("VpcEndpointType") != "Interface" or bool(one.get("PrivateDnsEnabled")),
-            frozenset(group["GroupId"] for group in one.get("Groups") or ()),
-            str(one.get("VpcEndpointId", "")),
-            frozenset(one.get("RouteTableIds", ()))
-            if one.get("VpcEndpointType") == "Gateway"
+        match[1]: Endpoint(
+            endpoint.get("VpcEndpointType") != "Interface"
+            or bool(endpoint.get("PrivateDnsEnabled")),
+            frozenset(group["GroupId"] for group in endpoint.get("Groups") or ()),
+            str(endpoint.get("VpcEndpointId", "")),
+            frozenset(endpoint.get("RouteTableIds", ()))
+            if endpoint.get("VpcEndpointType") == "Gateway"
             else None,
-            _is_limited(one.get("PolicyDocument")),
+            _is_restrictive_policy(endpoint.get("PolicyDocument")),
         )
-        # S3 may have both kinds. Then the gateway counts.
-        for one in sorted(available, key=lambda one: one.get("VpcEndpointType") == "Gateway")
-        if (name := _SERVICE.search(one["ServiceName"]))
+        # S3 may have both kinds of endpoint. The gateway sorts last, so it wins.
+        for endpoint in sorted(
+            available, key=lambda endpoint: endpoint.get("VpcEndpointType") == "Gateway"
+        )
+        if (match := _ENDPOINT_SERVICE_NAME.search(endpoint["ServiceName"]))
     }
 
 
-def _is_limited(policy: str | None) -> bool:
+def _is_restrictive_policy(policy: str | None) -> bool:
+    """Whether an endpoint's policy denies anything, has a condition, or allows only some
+    actions."""
     statements = json.loads(policy)["Statement"] if policy else []
     return any(
-        one["Effect"] == "Deny" or "Condition" in one or one.get("Action") not in ("*", ["*"])
-        for one in (statements if isinstance(statements, list) else [statements])
+        statement["Effect"] == "Deny"
+        or "Condition" in statement
+        or statement.get("Action") not in ("*", ["*"])
+        for statement in (statements if isinstance(statements, list) else [statements])
     )
 
 
-def _placements(aws: Aws) -> list[Placement]:
-    """Find where all task sets, the load balancer and the function Observe are."""
-    services = [one[read_service].value for one in aws.services]
+def _list_placements(aws: Aws) -> list[Placement]:
+    """List the subnets and security groups of every task set, the load balancer, the Observe Lambda
+    function and the tasks' EC2 instances."""
+    services = [view[read_service].value for view in aws.services]
     observe = aws[read_functions].get(aws.expected.observe, QueryResult())
     balancer = aws[read_balancer].value
-    placed = (*(each for one in services if one for each in one.sets), balancer, observe.value)
-    instances = (one[read_instances].value for one in aws.services)
-    return [*(one.placement for one in placed if one and one.placement), *filter(None, instances)]
+    resources = (
+        *(task_set for service in services if service for task_set in service.sets),
+        balancer,
+        observe.value,
+    )
+    instances = (view[read_instances].value for view in aws.services)
+    return [
+        *(resource.placement for resource in resources if resource and resource.placement),
+        *filter(None, instances),
+    ]
 
 
-def _describe(aws: Aws, operation: str, key: str, by: str, ids: set[str]) -> list[Any]:
-    """Describe resources by a filter. A plain list of ids would fail if one does not exist."""
+def _describe_by_filter(
+    aws: Aws, operation: str, result_key: str, filter_name: str, ids: set[str]
+) -> list[Any]:
+    """Call an EC2 describe operation, filtered to these IDs. Passing the IDs directly would fail if
+    any of them doesn't exist."""
     if not ids:
         return []
-    filters = [{"Name": by, "Values": sorted(ids)}]
-    return list(paginate(getattr(aws("ec2"), operation), key, "NextToken", Filters=filters))
+    filters = [{"Name": filter_name, "Values": sorted(ids)}]
+    return list(paginate(getattr(aws("ec2"), operation), result_key, "NextToken", Filters=filters))
 
 
 def _parse_subnet(
-    found: Mapping[str, Any],
+    description: Mapping[str, Any],
     routes: Mapping[str, tuple[str, str]],
-    public: Mapping[str, tuple[str, ...]],
+    public_addresses: Mapping[str, tuple[str, ...]],
 ) -> Subnet:
-    """Parse a subnet. One without its own route table uses the VPC's main table."""
-    subnet, vpc = str(found["SubnetId"]), str(found["VpcId"])
-    zone, cidr = str(found["AvailabilityZone"]), str(found.get("CidrBlock") or "")
-    gateway, table = routes.get(subnet, routes.get(vpc, ("", "")))
-    return Subnet(subnet, vpc, zone, cidr, gateway, public.get(gateway, ()), table)
+    """Parse a subnet and look up its default route. A subnet without its own route table uses the
+    VPC's main table."""
+    subnet_id, vpc = str(description["SubnetId"]), str(description["VpcId"])
+    zone, cidr = str(description["AvailabilityZone"]), str(description.get("CidrBlock") or "")
+    gateway, table = routes.get(subnet_id, routes.get(vpc, ("", "")))
+    return Subnet(subnet_id, vpc, zone, cidr, gateway, public_addresses.get(gateway, ()), table)
 
 
-def _routes(aws: Aws, vpcs: set[str]) -> dict[str, tuple[str, str]]:
-    """Map each subnet to the gateway of its default route and to its table, and each VPC to those
-    of its main table."""
+def _fetch_default_routes(aws: Aws, vpcs: set[str]) -> dict[str, tuple[str, str]]:
+    """Map each subnet ID to (default gateway ID, route table ID). A VPC's main table is listed
+    under the VPC's ID."""
     routes: dict[str, tuple[str, str]] = {}
-    for table in _describe(aws, "describe_route_tables", "RouteTables", "vpc-id", vpcs):
-        its = _default_gateway(table.get("Routes") or ()), str(table.get("RouteTableId", ""))
-        for one in table.get("Associations") or ():
-            if place := one.get("SubnetId") or (table["VpcId"] if one.get("Main") else ""):
-                routes[str(place)] = its
+    for table in _describe_by_filter(aws, "describe_route_tables", "RouteTables", "vpc-id", vpcs):
+        gateway_and_table = (
+            _find_default_gateway(table.get("Routes") or ()),
+            str(table.get("RouteTableId", "")),
+        )
+        for association in table.get("Associations") or ():
+            if subnet_or_vpc := association.get("SubnetId") or (
+                table["VpcId"] if association.get("Main") else ""
+            ):
+                routes[str(subnet_or_vpc)] = gateway_and_table
     return routes
 
 
-def _default_gateway(routes: Iterable[Mapping[str, Any]]) -> str:
+def _find_default_gateway(routes: Iterable[Mapping[str, Any]]) -> str:
+    """Return the ID of the working default route's target, or an empty string if there is none."""
     for route in routes:
-        if route.get("DestinationCidrBlock") in _DEFAULT and route.get("State") != "blackhole":
-            return next((str(route[key]) for key in _LEADS_TO if route.get(key)), "")
+        if (
+            route.get("DestinationCidrBlock") in _DEFAULT_DESTINATIONS
+            and route.get("State") != "blackhole"
+        ):
+            return next((str(route[key]) for key in _ROUTE_TARGET_KEYS if route.get(key)), "")
     return ""
 
 
-def _public_addresses(aws: Aws, gateways: set[str]) -> dict[str, tuple[str, ...]]:
+def _fetch_nat_addresses(aws: Aws, gateways: set[str]) -> dict[str, tuple[str, ...]]:
+    """Map each NAT gateway's ID to its public IP addresses."""
     if not gateways:
         return {}
-    found = paginate(
+    descriptions = paginate(
         aws("ec2").describe_nat_gateways, "NatGateways", "NextToken", NatGatewayIds=sorted(gateways)
     )
     return {
-        str(one["NatGatewayId"]): tuple(
+        str(gateway["NatGatewayId"]): tuple(
             address["PublicIp"]
-            for address in one.get("NatGatewayAddresses") or ()
+            for address in gateway.get("NatGatewayAddresses") or ()
             if address.get("PublicIp")
         )
-        for one in found
+        for gateway in descriptions
     }
 
 
-def _parse_rule(found: Mapping[str, Any]) -> SecurityGroupRule:
-    cidrs = [one["CidrIp"] for one in found.get("IpRanges") or ()]
-    cidrs += [one["CidrIpv6"] for one in found.get("Ipv6Ranges") or ()]
+def _parse_rule(rule: Mapping[str, Any]) -> SecurityGroupRule:
+    cidrs = [ip_range["CidrIp"] for ip_range in rule.get("IpRanges") or ()]
+    cidrs += [ip_range["CidrIpv6"] for ip_range in rule.get("Ipv6Ranges") or ()]
     return SecurityGroupRule(
-        protocol=str(found["IpProtocol"]),
-        first=int(found.get("FromPort", -1)),
-        last=int(found.get("ToPort", -1)),
-        groups=frozenset(one["GroupId"] for one in found.get("UserIdGroupPairs") or ()),
+        protocol=str(rule["IpProtocol"]),
+        first=int(rule.get("FromPort", -1)),
+        last=int(rule.get("ToPort", -1)),
+        groups=frozenset(pair["GroupId"] for pair in rule.get("UserIdGroupPairs") or ()),
         cidrs=tuple(cidrs),
-        lists=tuple(one["PrefixListId"] for one in found.get("PrefixListIds") or ()),
+        lists=tuple(prefix_list["PrefixListId"] for prefix_list in rule.get("PrefixListIds") or ()),
     )
