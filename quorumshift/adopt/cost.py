@@ -21,7 +21,8 @@ _MONITORING_DOLLARS = 17
 def estimate_costs(configuration: Configuration) -> dict[str, float]:
     """Return the dollars per month for each resource that the stacks create. Adopted resources
     already exist, so they add nothing."""
-    service, gateways = configuration.service, configuration.environment.gateways(_ZONES)
+    service = configuration.service
+    gateways = configuration.environment.gateways(_ZONES)
     task_price = (service.cpu * _VCPU_PRICE + service.memory * _GIB_PRICE) / 1024
     costs = {}
     if not configuration.adopt.vpc:

@@ -35,6 +35,8 @@ from quorumshift.domain.releases import FORMAT
 
 _MAX_ECS_WAIT_MINUTES = 1380
 _MAX_GRACE_SECONDS = 3600
+_MAX_STOP_SECONDS = 120
+_MAX_ON_DEMAND_BASE = 9
 _SPARE_MINUTES = 120
 """The part of a deadline that is reserved for green's start and for the handover."""
 _BACKUP_HINT_LINES = (
@@ -69,11 +71,12 @@ def draft_of(running: RunningService) -> str:
         ("deployment", _deployment(running)),
         ("alarms", [_format_key("own", alarms)] if alarms else []),
     ]
-    text = "\n\n".join(
-        "\n".join([*([f"[{title}]"] if title else []), *lines])
-        for title, lines in ((title, list(lines)) for title, lines in sections)
-        if lines
-    )
+    tables = []
+    for title, section in sections:
+        if lines := list(section):
+            header = [f"[{title}]"] if title else []
+            tables.append("\n".join([*header, *lines]))
+    text = "\n\n".join(tables)
     tags = {tag["key"]: tag.get("value", "") for tag in running.described.get("tags") or ()}
     return with_team_tables(f"{text}\n", tags, running.cluster)
 
@@ -108,9 +111,8 @@ def _draft_service(running: RunningService) -> Iterator[str]:
     if running.architecture == ARM64:
         yield _format_key("architecture", ARM64)
     if running.app is not None and running.app.stop_seconds:
-        yield _format_key(
-            "stop_timeout_seconds", min(max(running.app.stop_seconds, DEPARTURE_SECONDS), 120)
-        )
+        stop_seconds = max(running.app.stop_seconds, DEPARTURE_SECONDS)
+        yield _format_key("stop_timeout_seconds", min(stop_seconds, _MAX_STOP_SECONDS))
     if running.grace_seconds:
         yield _format_key("health_grace_seconds", min(running.grace_seconds, _MAX_GRACE_SECONDS))
     if running.capacity and running.capacity.keys() <= {ON_DEMAND, SPOT}:
@@ -119,7 +121,7 @@ def _draft_service(running: RunningService) -> Iterator[str]:
         )
         yield f"capacity_providers = {{ {weights} }}"
         if running.on_demand_base and SPOT in running.capacity:
-            yield _format_key("on_demand_base", min(running.on_demand_base, 9))
+            yield _format_key("on_demand_base", min(running.on_demand_base, _MAX_ON_DEMAND_BASE))
 
 
 def _choose_service_port(running: RunningService) -> int:
@@ -240,14 +242,12 @@ def _names(running: RunningService) -> Iterator[str]:
     yield _format_key("cluster", running.cluster)
     if running.is_ours_to_deploy:
         yield _format_key("service", running.service)
-    for name, value in (
-        ("family", running.family),
-        ("application", running.has_group and running.application),
-        ("deployment_group", running.has_group and running.deployment_group),
-        ("repository", running.has_own_repository and running.repository.partition("/")[2]),
-    ):
-        if value:
-            yield _format_key(name, value)
+    names = {"family": running.family}
+    if running.has_group:
+        names |= {"application": running.application, "deployment_group": running.deployment_group}
+    if running.has_own_repository:
+        names["repository"] = running.repository.partition("/")[2]  # without the registry
+    yield from (_format_key(key, name) for key, name in names.items() if name)
     if running.by_guard or (running.rolls and not running.our_stack):
         yield _format_key("by_guard", True)
     if running.by_region or not running.our_stack:
@@ -279,7 +279,9 @@ def _raft(running: RunningService) -> tuple[str, list[str]]:
     templates = (*extension.drafted, *(() if running.siblings else extension.drafted_if_managed))
     required_lines = (template.replace("NAME", running.name) for template in templates)
     server_lines = _draft_server_keys(running.dialect, running.raft_keys)
-    keys = [*server_lines, *required_lines, *port_hint, *[_GUESSED_LINE] * running.is_guessed]
+    keys = [*server_lines, *required_lines, *port_hint]
+    if running.is_guessed:
+        keys.append(_GUESSED_LINE)
     if running.rolls and "raft.snapshot_days" in extension.exclusive:
         keys += _BACKUP_HINT_LINES
     return "raft", keys
@@ -320,17 +322,23 @@ def _deployment(running: RunningService) -> Iterator[str]:
     if running.rolls:
         yield _format_key("engine", "rolling")
         if running.observe_only:
-            yield f"{_format_key('observe_only', True)} # report only; delete this line to start guarding"
-        yield f"{_format_key('roll_back_others', True)} # also roll back other tools' failed deployments"
+            yield (
+                f"{_format_key('observe_only', True)} # report only; delete this line to start "
+                "guarding"
+            )
+        yield (
+            f"{_format_key('roll_back_others', True)} # also roll back other tools' failed "
+            "deployments"
+        )
         if bake := registry.server_kind(running.dialect).drafted_bake:
             seconds, reason = bake
             yield f"{_format_key('node_bake_seconds', seconds)} # {reason}"
-        if (
-            needed_minutes := running.nodes * Deployment().node_minutes
-        ) > Deployment().deadline_minutes:
+        needed_minutes = running.nodes * Deployment().node_minutes
+        if needed_minutes > Deployment().deadline_minutes:
             yield _format_key("deadline_minutes", needed_minutes)
         return
-    current, defaults = running.safeguards, Deployment()
+    current = running.safeguards
+    defaults = Deployment()
     uses_ecs_engine = running.controller == "ECS" and len(running.groups) == 2
     if uses_ecs_engine:
         yield _format_key("engine", "ecs")

@@ -55,8 +55,8 @@ def refuse_unsupported(running: RunningService) -> None:
         )
     if not running.counts_votes and running.nodes > MOST_NODES:
         raise InvalidRequest(
-            f"{and_list([node.service for node in running.services])}: found {running.nodes} nodes, but a "
-            f"guard supports at most {MOST_NODES}. Nothing was written"
+            f"{and_list([node.service for node in running.services])}: found {running.nodes} "
+            f"nodes, but a guard supports at most {MOST_NODES}. Nothing was written"
         )
     for node in running.services:
         if reasons := [*_find_unsupported_features(node)]:
@@ -65,13 +65,13 @@ def refuse_unsupported(running: RunningService) -> None:
                 "Configure a new service with `quorumshift init --name NAME` and migrate to it "
                 "(docs/blue-green/adopting.md)"
             )
-        if running.siblings and not (
-            node.rolls and (node.desired == 1 or (running.preset and node.desired))
-        ):
+        if not running.siblings:
+            continue
+        if not (node.rolls and (node.desired == 1 or (running.preset and node.desired))):
             reason = (
                 f"its desired count is {node.desired}"
                 if node.rolls
-                else ("it does not use rolling deployments")
+                else "it does not use rolling deployments"
             )
             raise InvalidRequest(
                 f"{node.service} cannot be adopted together with other services because {reason}. "
@@ -96,10 +96,11 @@ def _find_unsupported_features(running: RunningService) -> Iterator[str]:
             "it uses the DAEMON scheduling strategy, so its tasks start and stop with the "
             "container instances"
         )
-    if running.network_mode not in ("", "awsvpc", *("host", "bridge") * running.rolls):
+    supported_modes = ("awsvpc", "host", "bridge") if running.rolls else ("awsvpc",)
+    if running.network_mode not in ("", *supported_modes):
         yield (
-            f"it uses the {running.network_mode} network mode, but each node needs its own IP address "
-            "(awsvpc mode)"
+            f"it uses the {running.network_mode} network mode, but each node needs its own IP "
+            "address (awsvpc mode)"
         )
     if running.ipv6:
         yield "its target groups use IPv6, but quorumshift identifies nodes by IPv4 address"
@@ -108,18 +109,18 @@ def _find_unsupported_features(running: RunningService) -> Iterator[str]:
 def to_do(running: RunningService) -> tuple[str, ...]:
     """List what the operator must add or decide, most serious first. This includes anything that
     ``init`` couldn't read (``unseen``)."""
-    parts = (
-        *(
-            _review_service,
-            _review_percentages,
-            _review_siblings,
-            _review_routing,
-            _review_safeguards,
-        ),
-        *(_review_health_check, _review_containers, _review_secrets, _review_network),
+    return (
+        *_review_service(running),
+        *running.unseen,
+        *_review_percentages(running),
+        *_review_siblings(running),
+        *_review_routing(running),
+        *_review_safeguards(running),
+        *_review_health_check(running),
+        *_review_containers(running),
+        *_review_secrets(running),
+        *_review_network(running),
     )
-    first, *rest = (tuple(part(running)) for part in parts)
-    return (*first, *running.unseen, *(sentence for part in rest for sentence in part))
 
 
 def _review_service(running: RunningService) -> Iterator[str]:
@@ -127,9 +128,9 @@ def _review_service(running: RunningService) -> Iterator[str]:
     different name, or has an unsupported number of nodes."""
     if running.obstacle:
         yield (
-            f"{running.service} cannot be adopted because {running.obstacle}. This configuration creates "
-            "a second service alongside it (docs/blue-green/adopting.md). Set names.service to a "
-            "new name, and load_balancer.listener_port to an unused port"
+            f"{running.service} cannot be adopted because {running.obstacle}. This configuration "
+            "creates a second service alongside it (docs/blue-green/adopting.md). Set "
+            "names.service to a new name, and load_balancer.listener_port to an unused port"
         )
     elif running.is_guarded or running.our_stack:
         stack_advice = (
@@ -144,45 +145,48 @@ def _review_service(running: RunningService) -> Iterator[str]:
         yield "a deployment is in progress. Generate this file again after the deployment finishes"
     if running.namesake:
         yield (
-            f"service.name: using {running.name} because {running.namesake} already exists and was not "
-            "created by quorumshift"
+            f"service.name: using {running.name} because {running.namesake} already exists and "
+            "was not created by quorumshift"
         )
     elif running.neighbour:
         yield (
-            f"service.name: using {running.name} because {running.neighbour} already has a guard named "
-            f"{running.stem}"
+            f"service.name: using {running.name} because {running.neighbour} already has a guard "
+            f"named {running.stem}"
         )
     elif running.name != running.stem:
         yield (
             f"service.name: review the generated name. {running.stem} is too long or contains "
             "unsupported characters"
         )
-    if running.nodes not in COUNTS if running.counts_votes else running.nodes < 2:
+    is_supported_size = running.nodes in COUNTS if running.counts_votes else running.nodes >= 2
+    if not is_supported_size:
         allowed_counts = "3, 5, 7 or 9" if running.counts_votes else f"2 to {MOST_NODES}"
         per_node_advice = (
             ". If each node has its own ECS service, pass them all to --from-service"
             if running.rolls and running.desired == 1
             else ""
         )
-        yield f"service.desired_count: must be {allowed_counts}, but is currently {running.nodes}{per_node_advice}"
+        yield (
+            f"service.desired_count: must be {allowed_counts}, but is currently "
+            f"{running.nodes}{per_node_advice}"
+        )
 
 
 def _review_percentages(running: RunningService) -> Iterator[str]:
     """Yield a to-do for rolling services whose minimum and maximum percentages don't let ECS
     replace one node at a time."""
-    promotes_automatically = registry.server_kind(
-        running.dialect
-    ).full_capabilities.automatic_promotion
-    is_static, is_shared_preset = (
-        bool(running.siblings or running.preset),
-        bool(running.preset and not running.siblings),
-    )
+    capabilities = registry.server_kind(running.dialect).full_capabilities
+    promotes_automatically = capabilities.automatic_promotion
+    is_static = bool(running.siblings or running.preset)
+    is_shared_preset = bool(running.preset and not running.siblings)
+    # One service that runs all of a preset's nodes needs two. _review_service reports fewer.
+    min_nodes = 2 if is_shared_preset else 1
     findings = {
         node.service: Percentages(
             node.described, node.desired, is_static, promotes_automatically, is_shared_preset
         ).judge()
         for node in running.services
-        if node.rolls and running.nodes > is_shared_preset
+        if node.rolls and running.nodes >= min_nodes
     }
     yield from complaints(findings)
 
@@ -231,8 +235,8 @@ def _review_routing(running: RunningService) -> Iterator[str]:
     if running.test is not None and running.test.conditions:
         yield (
             "adopt.test_listener: the listener rule has conditions "
-            f"({', '.join(running.test.conditions)}). Check that they match the lifecycle hooks' test "
-            "requests, which go to the trial path on "
+            f"({', '.join(running.test.conditions)}). Check that they match the lifecycle hooks' "
+            "test requests, which go to the trial path on "
             + ("load_balancer.host" if running.secured else running.balancer_dns)
         )
     if running.secured and running.production and not running.production.secured:
@@ -250,9 +254,9 @@ def _review_safeguards(running: RunningService) -> Iterator[str]:
     safeguards = running.safeguards
     if not running.rolls and (excess_alarms := running.own_alarms[OWN_ALARMS:]):
         yield (
-            f"alarms.own: left out {', '.join(excess_alarms)} because the limit is {OWN_ALARMS} alarms. "
-            f"In both this file and the {'deployment group' if running.has_group else 'service'}, "
-            f"{TOO_MANY_ALARMS}"
+            f"alarms.own: left out {', '.join(excess_alarms)} because the limit is {OWN_ALARMS} "
+            "alarms. In both this file and the "
+            f"{'deployment group' if running.has_group else 'service'}, {TOO_MANY_ALARMS}"
         )
     if safeguards.alarms_off:
         yield (
@@ -261,8 +265,8 @@ def _review_safeguards(running: RunningService) -> Iterator[str]:
         )
     if safeguards.rounded:
         yield (
-            f"deployment.config: {safeguards.rounded:g}% was rounded because only whole percentages are "
-            "supported"
+            f"deployment.config: {safeguards.rounded:g}% was rounded because only whole "
+            "percentages are supported"
         )
     for event, function in safeguards.appspec_hooks:
         kind = 'a check with when = "pre-deploy"' if event == "BeforeInstall" else "a check"
@@ -284,8 +288,8 @@ def _review_safeguards(running: RunningService) -> Iterator[str]:
     if safeguards.pauses:
         yield (
             "deployment.deadline_minutes: this service's deployments pause at "
-            f"{', '.join(safeguards.pauses)}. Increase the deadline to allow time for someone to continue "
-            "them"
+            f"{', '.join(safeguards.pauses)}. Increase the deadline to allow time for someone to "
+            "continue them"
         )
 
 
@@ -301,8 +305,8 @@ def _review_health_check(running: RunningService) -> Iterator[str]:
         yield endpoint_advice
     elif running.health_secured:
         yield (
-            f"{endpoint_advice}. The target group's health check uses HTTPS, but the lifecycle hooks can "
-            "only check tasks over HTTP"
+            f"{endpoint_advice}. The target group's health check uses HTTPS, but the lifecycle "
+            "hooks can only check tasks over HTTP"
         )
     elif not passes_success(codes):
         yield f"{endpoint_advice}. The target group's health check expects {codes} instead"
@@ -367,8 +371,8 @@ def _review_containers(running: RunningService) -> Iterator[str]:
         )
     elif running.is_guessed:
         yield (
-            f"raft.guessed: {running.recognised.server} was detected only by its port number. Review "
-            "the settings in [raft]"
+            f"raft.guessed: {running.recognised.server} was detected only by its port number. "
+            "Review the settings in [raft]"
         )
     yield from presets.caveats(running.preset)
     yield from _review_preset(running)
@@ -381,24 +385,26 @@ def _review_containers(running: RunningService) -> Iterator[str]:
     if app is None:
         return
     is_managed = running.rolls and not running.siblings
-    if is_managed and (
-        reason := membership.why_static(running.dialect, app.environment, app.command)
-    ):
+    reason = (
+        membership.why_static(running.dialect, app.environment, app.command) if is_managed else ""
+    )
+    if reason:
         yield f"cluster.membership: {reason}; {membership.FIX}"
     other_candidates = [
-        container
+        container.name
         for container in running.containers
         if container is not app and (container.port or not container.is_sidecar)
     ]
     if other_candidates:
         yield (
             f"service.container: check that {app.name} is the server's container. `deploy --image` "
-            f"updates only that container, not {', '.join(container.name for container in other_candidates)}"
+            f"updates only that container, not {', '.join(other_candidates)}"
         )
     if running.repository and not (running.has_own_repository or running.rolls):
         yield (
-            f"images.allow: {running.repository} is not an ECR repository in this account and region, "
-            "so quorumshift cannot resolve its tags. Deploy its images by digest (NAME@sha256:…)"
+            f"images.allow: {running.repository} is not an ECR repository in this account and "
+            "region, so quorumshift cannot resolve its tags. Deploy its images by digest "
+            "(NAME@sha256:…)"
         )
     if (
         running.is_ours_to_deploy
@@ -430,7 +436,9 @@ def _review_secrets(running: RunningService) -> Iterator[str]:
                     f"{name}: this plain-text environment variable looks like a secret{ending}. If "
                     "it is not a secret, add it to service.not_secret"
                 )
-    for name, reference in () if is_adopted else app.secrets.items():
+    if is_adopted:
+        return
+    for name, reference in app.secrets.items():
         if SECRETS_MANAGER not in reference:
             yield (
                 f"{name}: this secret was not copied because it is in Parameter Store. Store it in "

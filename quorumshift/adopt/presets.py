@@ -59,16 +59,17 @@ def names() -> tuple[str, ...]:
 def signs(server: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the names of a server's images and programs, and the prefixes of its environment
     variables."""
-    images, variables = (
-        part.partition(":")[2].split() for part in _read_preset(server)[0].split(";")
-    )
+    first_line, _, _ = _read_preset(server)
+    images, variables = (part.partition(":")[2].split() for part in first_line.split(";"))
     return tuple(images), tuple(variables)
 
 
 def text(server: str, name: str, *, empty_disks: bool = False) -> str:
     """Return a preset's TOML tables for the service ``name``. ``empty_disks`` selects the section
     for nodes without persistent volumes."""
-    tables = _STORAGE_SECTIONS.sub(lambda match: match[1 + empty_disks], _read_preset(server)[2])
+    _, _, body = _read_preset(server)
+    section = 2 if empty_disks else 1
+    tables = _STORAGE_SECTIONS.sub(lambda match: match[section], body)
     return re.sub(r"\bNAME\b", name, tables)
 
 
@@ -91,7 +92,10 @@ def whole_file(server: str, name: str) -> str:
 def caveats(server: str) -> tuple[str, ...]:
     """Return a warning if the preset has never been tested against a real server. `quorumshift raft
     check` is suggested only if the preset has an HTTP ``ready`` check."""
-    if server not in names() or UNTESTED not in (preset := _read_preset(server)[2]):
+    if server not in names():
+        return ()
+    _, _, preset = _read_preset(server)
+    if UNTESTED not in preset:
         return ()
     test_advice = (
         "with `quorumshift raft check` and in staging" if "\nready =" in preset else "in staging"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import functools
 import re
 import tomllib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -142,49 +142,48 @@ class _ServerSigns(NamedTuple):
         has_variable = any(
             key.startswith(self.variables) for key in (*container.environment, *container.secrets)
         )
-        return (
-            6 * (container.image_name in self.programs)
-            + 4 * any(program in self.programs for program in executables)
-            + 3 * has_variable
-            + 2 * (is_in_image_name and bool(ports))
-            + (len(ports) if self.port in distinctive_ports or len(ports) > 1 else 0)
+        signs = (
+            (6, container.image_name in self.programs),
+            (4, any(program in self.programs for program in executables)),
+            (3, has_variable),
+            (2, is_in_image_name and bool(ports)),
+            (len(ports), self.port in distinctive_ports or len(ports) > 1),
         )
+        return sum(weight for weight, is_present in signs if is_present)
 
 
 def recognise(containers: Iterable[RunningContainer], *, declared: bool) -> Recognised:
     """Return the server that a task most likely runs. A sidecar counts only if no other container
     matches any server."""
-    found = [
-        (not one.is_sidecar, Recognised(signs.server, weight))
-        for one in containers
+    matches = [
+        (container.is_sidecar, Recognised(signs.server, weight))
+        for container in containers
         for signs in (*_list_built_in_signs(), *(_list_preset_signs() if declared else ()))
-        if (weight := signs.weight(one))
+        if (weight := signs.weight(container))
     ]
-    return max(found, key=lambda one: (one[0], one[1].weight), default=(0, Recognised()))[1]
+    main_matches = [match for is_sidecar, match in matches if not is_sidecar]
+    candidates = main_matches or [match for _, match in matches]
+    return max(candidates, key=lambda match: match.weight, default=Recognised())
 
 
 @functools.cache
 def _list_built_in_signs() -> tuple[_ServerSigns, ...]:
     """Return the signs of each built-in server kind that has no preset."""
-
-    def each() -> Iterator[_ServerSigns]:
-        for name, extension in rooms("raft").items():
-            kind, defaults = registry.server_kind(name), extension.defaults
-            ports = (defaults.get("raft.port"), defaults.get("raft.peer_port"))
-            if name not in presets.names():  # otherwise the preset lists the signs
-                yield _ServerSigns(name, kind.images, kind.variables, *ports)
-
-    return tuple(each())
+    signs = []
+    for name, extension in rooms("raft").items():  # each server kind's configuration keys
+        kind = registry.server_kind(name)
+        ports = (extension.defaults.get("raft.port"), extension.defaults.get("raft.peer_port"))
+        if name not in presets.names():  # otherwise the preset lists the signs
+            signs.append(_ServerSigns(name, kind.images, kind.variables, *ports))
+    return tuple(signs)
 
 
 @functools.cache
 def _list_preset_signs() -> tuple[_ServerSigns, ...]:
     """Return the signs of each preset except the generic one."""
-
-    def each() -> Iterator[_ServerSigns]:
-        for name in presets.names():
-            raft = tomllib.loads(presets.text(name, name))["raft"]
-            if name != presets.OTHER:
-                yield _ServerSigns(name, *presets.signs(name), raft["port"], raft["peer_port"])
-
-    return tuple(each())
+    signs = []
+    for name in presets.names():
+        raft = tomllib.loads(presets.text(name, name))["raft"]
+        if name != presets.OTHER:
+            signs.append(_ServerSigns(name, *presets.signs(name), raft["port"], raft["peer_port"]))
+    return tuple(signs)

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import chain
 from typing import Any
 
 from quorumshift.adapters.aws.client import chunks, paginate
@@ -26,37 +27,42 @@ def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded
     own. Single-task services are grouped if they run the same server in the same ECS cluster.
     """
 
-    def named(cluster: str) -> list[tuple[str, list[str]]]:
+    def list_unguarded_batches(cluster: str) -> list[tuple[str, list[str]]]:
+        """List the services without a guard, in batches of ten, the limit of DescribeServices."""
         arns = paginate(ecs.list_services, "serviceArns", cluster=cluster, maxResults=100)
-        free = [
-            n for n in map(arn_suffix, arns) if not any(one.covers(cluster, [n]) for one in guards)
+        names = [
+            name
+            for name in map(arn_suffix, arns)
+            if not any(guard.covers(cluster, [name]) for guard in guards)
         ]
-        return [(cluster, some) for some in chunks(free, 10)]
+        return [(cluster, batch) for batch in chunks(names, 10)]
 
-    def described(which: tuple[str, list[str]]) -> list[tuple[str, Json]]:
-        found = ecs.describe_services(cluster=which[0], services=which[1])["services"]
-        return [(which[0], one) for one in found if _is_active_rolling_service(one)]
+    def fetch_rolling_services(batch: tuple[str, list[str]]) -> list[tuple[str, Json]]:
+        cluster, names = batch
+        services = ecs.describe_services(cluster=cluster, services=names)["services"]
+        return [(cluster, service) for service in services if _is_active_rolling_service(service)]
 
-    def server(revision: str) -> str:
+    def fetch_server_kind(revision: str) -> str:
         return _server(ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])
 
     with ThreadPoolExecutor(WORKERS) as pool:
         clusters = map(arn_suffix, paginate(ecs.list_clusters, "clusterArns"))
-        batches = [one for its in pool.map(named, clusters) for one in its]
-        services = [one for its in pool.map(described, batches) for one in its]
-        revisions = sorted({one["taskDefinition"] for _, one in services})
-        servers = dict(zip(revisions, pool.map(server, revisions), strict=True))
-    together: dict[tuple[str, str, str], dict[str, int]] = defaultdict(dict)
-    for cluster, one in services:
-        name, desired = one["serviceName"], one["desiredCount"]
-        own = name if desired > 1 else ""
-        together[cluster, servers[one["taskDefinition"]], own][name] = desired
-    found = (
-        Unguarded(cluster, tuple(sorted(its)), kind, sum(its.values()))
-        for (cluster, kind, _), its in together.items()
-        if kind and sum(its.values()) >= _MIN_NODES
+        batches = list(chain.from_iterable(pool.map(list_unguarded_batches, clusters)))
+        services = list(chain.from_iterable(pool.map(fetch_rolling_services, batches)))
+        revisions = sorted({service["taskDefinition"] for _, service in services})
+        servers = dict(zip(revisions, pool.map(fetch_server_kind, revisions), strict=True))
+    groups: dict[tuple[str, str, str], dict[str, int]] = defaultdict(dict)
+    for cluster, service in services:
+        name = service["serviceName"]
+        desired = service["desiredCount"]
+        group_name = name if desired > 1 else ""  # single-task services share a group
+        groups[cluster, servers[service["taskDefinition"]], group_name][name] = desired
+    unguarded = (
+        Unguarded(cluster, tuple(sorted(task_counts)), kind, sum(task_counts.values()))
+        for (cluster, kind, _), task_counts in groups.items()
+        if kind and sum(task_counts.values()) >= _MIN_NODES
     )
-    return sorted(found, key=lambda one: (one.cluster, one.services))
+    return sorted(unguarded, key=lambda group: (group.cluster, group.services))
 
 
 def _is_active_rolling_service(service: Json) -> bool:

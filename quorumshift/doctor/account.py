@@ -199,7 +199,8 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     runs_on_ec2 = (
         expected.in_place and service and not service.providers.keys() & _VCPU_QUOTA_CODES.keys()
     )
-    for provider, fact in () if runs_on_ec2 else facts[read_quota].items():
+    quotas = {} if runs_on_ec2 else facts[read_quota]
+    for provider, fact in quotas.items():
         name = f"vCPUs of {provider}"
         if fact.value is None:
             checks.skip(
@@ -209,7 +210,8 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             checks.advise(
                 fact.value >= needed_vcpus,
                 name,
-                f"the quota is {fact.value:g} vCPUs, and deploying this service needs {needed_vcpus:g}",
+                f"the quota is {fact.value:g} vCPUs, and deploying this service needs "
+                f"{needed_vcpus:g}",
                 "request a higher quota in Service Quotas (AWS Fargate, vCPU resource count)",
                 lenient=expected.in_place,
             )
@@ -219,7 +221,8 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
 def _check_concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """Check that the account keeps Lambda's minimum of unreserved concurrency once our functions
     have reserved theirs. If the functions exist, their share is already deducted."""
-    name, unreserved = "concurrent executions", facts[read_unreserved]
+    name = "concurrent executions"
+    unreserved = facts[read_unreserved]
     if not expected.reserved and expected.configuration.functions.reserve:
         checks.not_applicable("no Lambda function uses reserved concurrency", name)
     elif not expected.reserved:

@@ -83,10 +83,9 @@ class Group:
     def state(self) -> CheckState:
         """FAIL if any check failed, otherwise OK if any check passed, otherwise SKIP."""
         states = {check.state for check in self.checks}
-        return next(
-            (state for state in (CheckState.FAIL, CheckState.OK) if state in states),
-            CheckState.SKIP,
-        )
+        if CheckState.FAIL in states:
+            return CheckState.FAIL
+        return CheckState.OK if CheckState.OK in states else CheckState.SKIP
 
 
 class Unknown(Exception):

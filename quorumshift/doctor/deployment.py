@@ -136,15 +136,17 @@ def _parse_function(configuration: Mapping[str, Any]) -> Function:
     if state not in _INVOCABLE_STATES:
         problem = f"{state} {configuration.get('StateReason') or ''}".strip()
     elif update_status == "Failed":
-        problem = f"last update failed: {configuration.get('LastUpdateStatusReason') or 'no reason given'}"
+        reason = configuration.get("LastUpdateStatusReason") or "no reason given"
+        problem = f"last update failed: {reason}"
     vpc = configuration.get("VpcConfig") or {}
     variables = (configuration.get("Environment") or {}).get("Variables") or {}
+    placement = None
+    if vpc.get("SubnetIds"):
+        placement = Placement(tuple(vpc["SubnetIds"]), tuple(vpc.get("SecurityGroupIds") or ()))
     return Function(
         problem=problem,
         role=str(configuration.get("Role") or ""),
-        placement=Placement(tuple(vpc["SubnetIds"]), tuple(vpc.get("SecurityGroupIds") or ()))
-        if vpc.get("SubnetIds")
-        else None,
+        placement=placement,
         snapshots=str(variables.get(f"{PREFIX}SNAPSHOTS") or ""),
     )
 

@@ -61,8 +61,14 @@ def gather(account: Account, observe: ObserveFunction, expected: Expected) -> Fa
     if aws[read_identity].value is not None:
         queries = _find_instances(Query, _list_check_modules(expected))
         jobs = [(service_view, query) for service_view in aws.services for query in queries]
-        aws.each(lambda _, pair: pair[0][pair[1]], jobs, workers=len(queries))
+        aws.each(_run_query, jobs, workers=len(queries))
     return aws.facts()
+
+
+def _run_query(_: Aws, job: tuple[Aws, Query[Any]]) -> object:
+    """Run one query for one ECS service. Indexing the service's view runs and caches the query."""
+    service_view, query = job
+    return service_view[query]
 
 
 def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
@@ -82,17 +88,11 @@ def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
         ]
         for service, service_facts in facts.services.items()
     }
-    return tuple(
-        Group(
-            name,
-            tuple(
-                _merge_service_results(
-                    {service: groups_by_service[service][index] for service in groups_by_service}
-                )
-            ),
-        )
-        for index, name in enumerate(names)
-    )
+    merged = []
+    for index, name in enumerate(names):
+        results = {service: groups[index] for service, groups in groups_by_service.items()}
+        merged.append(Group(name, tuple(_merge_service_results(results))))
+    return tuple(merged)
 
 
 def _merge_service_results(group_by_service: Mapping[str, Group]) -> Iterator[Check]:
@@ -139,6 +139,7 @@ def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
         *facts[deployment.read_functions].values(),
         *facts[deployment.read_machines].values(),
     ]
+    # The deployment setup is evidence of our stack only if nobody else could have created it.
     if not (expected.configuration.layout.brings_hooks or expected.adopt.service):
         deployment_resources += [
             facts[query] for query in (deployment.read_setup, *expected.engine.stack_resources)

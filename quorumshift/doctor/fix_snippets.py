@@ -112,7 +112,8 @@ def interface_endpoints(
     """
     if not services:
         return (), ()
-    group_name, subnet_ids = "-".join(("endpoints", *sorted(services))), sorted(subnets)
+    group_name = "-".join(("endpoints", *sorted(services)))
+    subnet_ids = sorted(subnets)
     group_reference = "aws_security_group.endpoints.id"
     commands, terraform = map(list, https_from('"$ENDPOINTS"', ranges, group_reference))
     commands.insert(
@@ -146,7 +147,9 @@ def gateway_endpoints(
 ) -> Paste:
     """Build the fix that creates a gateway VPC endpoint for each AWS service, in these route
     tables."""
-    commands, terraform, table_ids = [], [], sorted(tables)
+    commands = []
+    terraform = []
+    table_ids = sorted(tables)
     for service in sorted(services):
         name = f"com.amazonaws.{region}.{service}"
         commands.append(
@@ -166,15 +169,17 @@ def gateway_endpoints(
 def private_dns(endpoints: Iterable[str]) -> Paste:
     """Build the fix that enables private DNS, so that the APIs' usual hostnames resolve to these
     interface endpoints."""
-    return tuple(
+    commands = tuple(
         f"aws ec2 modify-vpc-endpoint --vpc-endpoint-id {endpoint} --private-dns-enabled"
         for endpoint in sorted(endpoints)
-    ), ("# in each aws_vpc_endpoint", "private_dns_enabled = true")
+    )
+    return commands, ("# in each aws_vpc_endpoint", "private_dns_enabled = true")
 
 
 def routes_to(endpoint: str, tables: Iterable[str]) -> Paste:
     """Build the fix that adds an existing gateway endpoint to these route tables."""
-    table_ids, terraform = sorted(tables), []
+    table_ids = sorted(tables)
+    terraform = []
     for table in table_ids:
         terraform += [
             f'resource "aws_vpc_endpoint_route_table_association" "{endpoint}_in_{table}" {{',
@@ -205,5 +210,6 @@ def https_out(group: str) -> Paste:
 
 def together(*snippets: Paste) -> Paste:
     """Concatenate several fixes, in order."""
-    commands, terraform = (tuple(line for one in snippets for line in one[n]) for n in (0, 1))
+    commands = tuple(line for lines, _ in snippets for line in lines)
+    terraform = tuple(line for _, lines in snippets for line in lines)
     return commands, terraform

@@ -143,7 +143,8 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     An adopted service needs no repository of its own if its images come from one in
     ``images.allow``.
     """
-    name, tag = expected.names.repository, expected.service.image_tag
+    name = expected.names.repository
+    tag = expected.service.image_tag
     fix = f"aws ecr create-repository --repository-name {name} --image-tag-mutability IMMUTABLE"
     if facts[read_repository].absent and _is_own_repository_optional(expected, facts):
         checks.not_applicable(
@@ -153,7 +154,10 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         return
     if facts[read_repository].absent and (source_repository := _source(expected, facts)):
         allow_advice = f'set [images] allow = ["{source_repository}"]'
-        fix = f"the running image comes from {source_repository}. Either {allow_advice}, or run `{fix}`"
+        fix = (
+            f"the running image comes from {source_repository}. Either {allow_advice}, or run "
+            f"`{fix}`"
+        )
         if expected.in_place and not expected.configuration.build.repository:
             checks.warn(
                 "repository",
@@ -196,7 +200,8 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
 
 def _list_push_commands(expected: Expected, facts: Facts) -> tuple[str, ...]:
     """Return the commands that push the first image, and create its repository if necessary."""
-    identity, name = facts[read_identity].required, expected.names.repository
+    identity = facts[read_identity].required
+    name = expected.names.repository
     host = EcrRegistry(identity.account, identity.region).host
     options = shlex.join(cli_options(identity.region, expected.profile))
     image = f"{host}/{name}:{expected.service.image_tag}"
@@ -255,9 +260,11 @@ def _source(expected: Expected, facts: Facts) -> str:
 def _is_own_repository_optional(expected: Expected, facts: Facts) -> bool:
     """Whether the service is adopted, builds no images, and runs an image from a repository in
     ``images.allow``."""
-    configuration, source_repository = expected.configuration, _source(expected, facts)
+    configuration = expected.configuration
+    source_repository = _source(expected, facts)
     if not source_repository or configuration.build.repository:
         return False
+    # Only the repository matters, so the tag is a placeholder.
     return is_allowed(as_pulled(f"{source_repository}:any"), "", configuration.images.allow)
 
 
@@ -304,24 +311,25 @@ def _check_image_allowed(
             False, _ALLOWED_IMAGE_CHECK, str(error), pin_advice, lenient=expected.in_place
         )
         return
-    source_repository, is_resolvable = (
-        repository(reference),
-        accepts_any_tag or bool(reference.digest) or is_own(reference, own_repository_uri),
+    source_repository = repository(reference)
+    is_resolvable = (
+        accepts_any_tag or bool(reference.digest) or is_own(reference, own_repository_uri)
     )
     if not is_allowed(reference, own_repository_uri, expected.configuration.images.allow):
         finding = (
-            f"{source_repository} isn't an allowed repository, so the running image can't be redeployed, even "
-            "by the scheduled canary or `quorumshift rollback`"
+            f"{source_repository} isn't an allowed repository, so the running image can't be "
+            "redeployed, even by the scheduled canary or `quorumshift rollback`"
         )
         fix = (
             f'set [images] allow = ["{source_repository}"] in {expected.file} and {checks.redeploy}'
         )
-        fix = fix if is_resolvable else (f"{fix}. Then {pin_advice}")
+        if not is_resolvable:
+            fix += f". Then {pin_advice}"
         checks.advise(False, _ALLOWED_IMAGE_CHECK, finding, fix, lenient=expected.in_place)
     else:
-        finding = (f"the image comes from {source_repository}") + (
-            "" if is_resolvable else ", where quorumshift can't resolve its tag to a digest"
-        )
+        finding = f"the image comes from {source_repository}"
+        if not is_resolvable:
+            finding += ", where quorumshift can't resolve its tag to a digest"
         checks.require(is_resolvable, _ALLOWED_IMAGE_CHECK, finding, pin_advice)
 
 
@@ -331,7 +339,8 @@ def check_build(
 ) -> None:
     """Check that the CodeBuild project builds the configured source repository. Skip the check if
     the next stack update changes the project."""
-    configured_source, project = expected.configuration.build.repository, expected.names.project
+    configured_source = expected.configuration.build.repository
+    project = expected.names.project
     if not configured_source:
         checks.not_applicable("build.repository is not set", "project")
         return

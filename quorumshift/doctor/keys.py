@@ -81,7 +81,8 @@ def check_keys(checks: Checklist, _: Expected, facts: Facts, pending: PendingSta
     may name the functions' roles directly.
     """
     for secret, fact in facts[read_keys].items():
-        name, key = f"key of {secret.rpartition(':secret:')[2]}", fact.value
+        name = f"key of {secret.rpartition(':secret:')[2]}"
+        key = fact.value
         if fact.unknown:
             checks.skip(fact.unknown, name)
         elif key and key.state != "Enabled":

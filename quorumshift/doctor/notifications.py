@@ -46,7 +46,8 @@ class Canary:
 def read_topic(aws: Aws) -> Topic:
     """Read the topic's KMS key and count its subscriptions. A subscription has no ARN until it's
     confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
-    sns, arn = aws("sns"), aws[read_identity].required.arn_of("sns", aws.expected.names.topic)
+    sns = aws("sns")
+    arn = aws[read_identity].required.arn_of("sns", aws.expected.names.topic)
     key = sns.get_topic_attributes(TopicArn=arn).get("Attributes", {}).get("KmsMasterKeyId", "")
     subscriptions = paginate(
         sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn
@@ -105,13 +106,14 @@ def check_notifications(
         )
     else:
         checks.ok("topic", expected.names.topic)
-    name, finding = "subscriptions", f"{topic.confirmed} confirmed, {topic.pending} pending"
+    name = "subscriptions"
+    finding = f"{topic.confirmed} confirmed, {topic.pending} pending"
     email = expected.configuration.notifications.email
     update_adds_email = email and expected.why_new(lambda config: config.notifications.email)
     if update_adds_email and not topic.confirmed:
         checks.skip(f"after the stack update, confirm the subscription email sent to {email}", name)
     elif topic.confirmed or topic.pending or email:
-        effect = "" if topic.confirmed else (", so no one receives notifications")
+        effect = "" if topic.confirmed else ", so no one receives notifications"
         fix = (
             f"follow the link in the confirmation email sent to {email or 'the subscriber'}, or "
             "subscribe to the topic"

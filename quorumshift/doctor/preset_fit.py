@@ -142,11 +142,12 @@ def _find_keycloak_mismatches(
             "unless the image already enables them, build and deploy it with "
             "KC_METRICS_ENABLED=true before you install or update the guard",
         )
-    # Before version 25, Keycloak has no management port. On the main HTTP port, only its path applies.
+    # Keycloak has no management port before version 25. The main port has only a path to check.
     if str(settings.port) == options.get("KC_HTTP_PORT", "8080"):
         options = {"KC_HTTP_RELATIVE_PATH": options.get("KC_HTTP_RELATIVE_PATH", "")}
     root = options.get("KC_HTTP_MANAGEMENT_RELATIVE_PATH") or options.get("KC_HTTP_RELATIVE_PATH")
-    if (prefix := (root or "").strip("/")) and f"/{prefix}/" not in settings.ready:
+    prefix = (root or "").strip("/")
+    if prefix and f"/{prefix}/" not in settings.ready:
         yield Mismatch(
             "health path",
             f"Keycloak serves its health checks under /{prefix}",

@@ -100,7 +100,8 @@ def read_snapshots(aws: Aws) -> bool | None:
 @query("application-autoscaling:DescribeScalableTargets", per_service=True)
 def read_scaling(aws: Aws) -> int | None:
     """Read the service's auto scaling minimum, or ``None`` if it doesn't use auto scaling."""
-    cluster, service = aws.expected.names.cluster, aws.expected.ecs_service
+    cluster = aws.expected.names.cluster
+    service = aws.expected.ecs_service
     return ServiceScaling(aws("application-autoscaling"), cluster, service).fewest_tasks()
 
 
@@ -125,7 +126,8 @@ def read_scheduled(aws: Aws) -> Mapping[str, int]:
 def _is_over(action: Mapping[str, Any]) -> bool:
     """Whether a scheduled action will never run again. A one-time ``at(…)`` schedule is in local
     time, so it gets an extra day."""
-    now, schedule = datetime.now(UTC), str(action["Schedule"])
+    now = datetime.now(UTC)
+    schedule = str(action["Schedule"])
     if schedule.startswith("at("):
         return schedule < f"at({now - timedelta(days=1):%Y-%m-%dT%H:%M:%S})"
     return bool(action.get("EndTime", now) < now)
@@ -140,14 +142,10 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
     bucket, and fails if the operator hasn't confirmed a guessed server type.
     """
     if expected.raft.guessed:
-        can_query_nodes = registry.server_kind(expected.raft.dialect).is_called(
-            expected.configuration
-        )
-        method = (
-            "with `quorumshift raft check`"
-            if can_query_nodes
-            else ("against the server's documentation")
-        )
+        if registry.server_kind(expected.raft.dialect).is_called(expected.configuration):
+            method = "with `quorumshift raft check`"
+        else:  # quorumshift sends no requests to these nodes
+            method = "against the server's documentation"
         fix = f"verify the [raft] settings {method}, then remove raft.guessed"
         checks.fail(
             "guess", "`init` guessed the server type, and you haven't confirmed it yet", fix
@@ -166,13 +164,11 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
         )
     if state is None:
         observe = facts[read_functions].get(expected.observe)
-        is_missing = observe is None or observe.value is None
-        reason = pending.deployment or facts[read_observation].unknown
-        reason = reason or because(
-            "the Observe Lambda function doesn't exist"
-            if is_missing
-            else "the Observe Lambda function failed"
-        )
+        if observe is None or observe.value is None:
+            cause = "the Observe Lambda function doesn't exist"
+        else:
+            cause = "the Observe Lambda function failed"
+        reason = pending.deployment or facts[read_observation].unknown or because(cause)
         checks.skip(reason, _RESPONSE_CHECK, _MEMBER_LIST_CHECK, *engine_check_names)
         return
     if not state.cluster.nodes:
@@ -184,11 +180,9 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
         checks.skip(because("no nodes were found"), _MEMBER_LIST_CHECK, *engine_check_names)
         return
     deployment_id = facts[read_active].value or state.busy
-    busy_reason = (
-        because(f"deployment {deployment_id} is in progress (see `quorumshift plan`)")
-        if deployment_id
-        else ""
-    )
+    busy_reason = ""
+    if deployment_id:
+        busy_reason = because(f"deployment {deployment_id} is in progress (see `quorumshift plan`)")
     check_nodes(
         checks, state.cluster, registry.server_kind(expected.raft.dialect).manual, busy_reason
     )
@@ -209,11 +203,12 @@ def _check_protection_gaps(checks: Checklist, state: ClusterState, policy: Polic
 
 def _check_snapshot_bucket(checks: Checklist, facts: Facts, pending_reason: str) -> None:
     """Check that the snapshot bucket exists and blocks public access."""
-    name, missing = "bucket for snapshots", ("S3 bucket not found")
+    name = "bucket for snapshots"
+    missing = "S3 bucket not found"
     is_private = checks.value(facts[read_snapshots], name, missing, checks.redeploy, pending_reason)
     if is_private is not None:
         finding = (
-            ("public access is blocked") if is_private else ("public access is not fully blocked")
+            ("public access is blocked") if is_private else "public access is not fully blocked"
         )
         checks.require(
             is_private,
@@ -235,7 +230,7 @@ def check_nodes(
     members = [node for node in cluster.nodes if node.raft_id is not None]
     unreachable = [node.address for node in members if node.report is None]
     non_members = len(cluster.nodes) - len(members)
-    non_member_note = (f"; non-member tasks: {non_members}") if non_members else ""
+    non_member_note = f"; non-member tasks: {non_members}" if non_members else ""
     if unreachable and busy_reason:
         checks.skip(busy_reason, _RESPONSE_CHECK)
     else:
@@ -295,8 +290,8 @@ def check_health(
     step_count = len(plan.path) - 1  # the first row is the starting state
     possible = plan.decision is not PlanDecision.BLOCKED and step_count > 0
     summary = (
-        f"possible in {step_count} step{'' if step_count == 1 else 's'}, with a minimum failure tolerance "
-        f"of {min_tolerance}"
+        f"possible in {step_count} step{'' if step_count == 1 else 's'}, with a minimum failure "
+        f"tolerance of {min_tolerance}"
     )
     if path:
         summary += ": " + ", ".join(row.step.kind for row in plan.path if row.step)
@@ -357,8 +352,8 @@ def _check_voter_placement(checks: Checklist, facts: Facts, pending: PendingStac
         not critical,
         _ZONES_CHECK,
         ", ".join(f"{count} in {zone}" for zone, count in sorted(zones.items())),
-        f"an outage in {join_sorted(critical)} would break the quorum. Use subnets in three zones, then "
-        "replace a voter in that zone (`quorumshift replace`) or redeploy",
+        f"an outage in {join_sorted(critical)} would break the quorum. Use subnets in three "
+        "zones, then replace a voter in that zone (`quorumshift replace`) or redeploy",
     )
     if instances := Counter(node.instance for node in voters if node.instance):
         critical = [
@@ -368,9 +363,9 @@ def _check_voter_placement(checks: Checklist, facts: Facts, pending: PendingStac
             not critical,
             "instances",
             f"{len(voters)} voters on {counted(len(instances), 'instance')}",
-            f"losing {join_sorted(critical)} would break the quorum. Add an instance, then move a voter "
-            "to it with `quorumshift replace`. The distinctInstance placement constraint keeps a "
-            "service's tasks on separate instances",
+            f"losing {join_sorted(critical)} would break the quorum. Add an instance, then move a "
+            "voter to it with `quorumshift replace`. The distinctInstance placement constraint "
+            "keeps a service's tasks on separate instances",
         )
 
 
@@ -416,8 +411,8 @@ def _check_spot_per_node(checks: Checklist, facts: Facts) -> None:
         f"{join_sorted(on_spot)} may run on Fargate Spot"
         if on_spot
         else "no tasks run on Fargate Spot",
-        f"run at least {quorum_size} services on On-Demand capacity, because AWS can reclaim all Spot "
-        "capacity at once",
+        f"run at least {quorum_size} services on On-Demand capacity, because AWS can reclaim all "
+        "Spot capacity at once",
     )
 
 
@@ -448,17 +443,16 @@ def _get_min_tasks(expected: Expected) -> tuple[int, str]:
     """Return the minimum number of tasks that the service must keep, and an explanation for the
     report. A server without a voting quorum needs two."""
     min_tasks = expected.raft.minimum_voters if expected.configuration.counts_votes else 2
-    return (
-        (1, "each node's service needs 1 task")
-        if expected.per_node
-        else (min_tasks, f"raft.minimum_voters is {min_tasks}")
-    )
+    if expected.per_node:
+        return 1, "each node's service needs 1 task"
+    return min_tasks, f"raft.minimum_voters is {min_tasks}"
 
 
 def _check_scaling_minimum(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """Check that auto scaling can't go below the required number of tasks. If AWS has no scaling
     target yet, use the configured minimum."""
-    (min_tasks, rule), scaling = _get_min_tasks(expected), expected.configuration.scaling
+    min_tasks, rule = _get_min_tasks(expected)
+    scaling = expected.configuration.scaling
     scaling_minimum = facts[read_scaling].value
     if facts[read_scaling].unknown:
         checks.skip(facts[read_scaling].unknown, _MIN_TASKS_CHECK)
@@ -473,15 +467,16 @@ def _check_scaling_minimum(checks: Checklist, expected: Expected, facts: Facts) 
         scaling_minimum >= min_tasks,
         _MIN_TASKS_CHECK,
         f"the auto scaling minimum is {scaling_minimum}, and {rule}",
-        f"raise the minimum to at least {min_tasks} with {fix}. The required voters stay locked, so "
-        "ECS can't scale in any further",
+        f"raise the minimum to at least {min_tasks} with {fix}. The required voters stay locked, "
+        "so ECS can't scale in any further",
     )
 
 
 def _check_scheduled_scaling(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """Check that no scheduled scaling action allows too few tasks. The current scaling limits don't
     show what these actions will set."""
-    name, (min_tasks, rule) = "scheduled scaling", _get_min_tasks(expected)
+    name = "scheduled scaling"
+    min_tasks, rule = _get_min_tasks(expected)
     if facts[read_scheduled].unknown:
         checks.skip(facts[read_scheduled].unknown, name)
     elif actions := facts[read_scheduled].value:
@@ -490,10 +485,11 @@ def _check_scheduled_scaling(checks: Checklist, expected: Expected, facts: Facts
             for action, tasks in actions.items()
             if tasks < min_tasks
         ]
+        lowest_note = f"the lowest scheduled capacity is {min(actions.values())}"
         checks.require(
             not problems,
             name,
-            f"{join_sorted(problems) or f'the lowest scheduled capacity is {min(actions.values())}'}; {rule}",
+            f"{join_sorted(problems) or lowest_note}; {rule}",
             f"raise the scheduled action's capacity to at least {min_tasks} (`aws "
             "application-autoscaling put-scheduled-action`), or delete the action. Scaling in "
             "stops tasks that hold the cluster's data",

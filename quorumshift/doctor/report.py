@@ -47,11 +47,10 @@ def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:
     """
     lines, routine_summary = [], []
     if brief:
-        routine_summary, groups = _summarise_routine_skips(groups), _drop_routine_skips(groups)
-    for state_and_checks, identical_groups in itertools.groupby(
-        groups, lambda group: (group.state, group.checks)
-    ):
-        state, checks = state_and_checks
+        routine_summary = _summarise_routine_skips(groups)
+        groups = _drop_routine_skips(groups)
+    runs = itertools.groupby(groups, lambda group: (group.state, group.checks))
+    for (state, checks), identical_groups in runs:
         names = ", ".join(title_of(group.name) for group in identical_groups)
         has_warning = any(check.seen.startswith(WARNING) for check in checks)
         if brief and state is not CheckState.FAIL and not has_warning:
@@ -155,12 +154,11 @@ def _format_check(check: Check) -> list[str]:
         "in containerDefinitions": ",\n".join(check.containers).splitlines(),
         "in quorumshift.toml": check.configuration,
     }
+    indent = " " * len(prefix)
     for title, snippet_lines in snippets.items():
-        indent = " " * len(prefix)
-        lines += [
-            f"{indent}{title}:",
-            *(f"{indent}  {one_line(line)}" for line in snippet_lines),
-        ] * bool(snippet_lines)
+        if snippet_lines:
+            lines.append(f"{indent}{title}:")
+            lines += [f"{indent}  {one_line(line)}" for line in snippet_lines]
     return lines
 
 

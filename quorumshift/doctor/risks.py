@@ -48,14 +48,16 @@ def failures(
     An observe-only guard works however ECS deploys, so its ``deployment`` failures are only risks.
     """
     ignored = {title_of(name) for name in skipped}
-    failed = dict.fromkeys(
-        failure for failure in _find_failed_checks(groups) if title_of(failure[1]) not in ignored
-    )
     blockers: list[str] = []
     risks: list[str] = []
-    for group, name in failed:
+    for group, name in dict.fromkeys(_find_failed_checks(groups)):
+        if title_of(name) in ignored:
+            continue
         guard_works = is_risk(group, name) or (observes and group == "deployment")
-        (risks if guard_works else blockers).append(title_of(name))
+        if guard_works:
+            risks.append(title_of(name))
+        else:
+            blockers.append(title_of(name))
     return blockers, risks
 
 

@@ -69,7 +69,8 @@ class Permission:
 def read_roles(aws: Aws) -> Mapping[str, QueryResult[Role]]:
     """Read each role whose ARN is known, by kind. Without a task definition, the task and execution
     roles come from ``[adopt]``."""
-    source, setup = aws[read_definition].value or aws.expected.adopt, aws[read_setup].value
+    source = aws[read_definition].value or aws.expected.adopt
+    setup = aws[read_setup].value
     arns = {
         "task": source.task_role,
         "execution": source.execution_role,
@@ -83,8 +84,10 @@ def read_roles(aws: Aws) -> Mapping[str, QueryResult[Role]]:
 def read_denied(aws: Aws) -> Mapping[str, QueryResult[tuple[str, ...]]]:
     """Simulate the permissions that a deployment needs from each role, and return the denials by
     kind of role."""
-    expected, identity = aws.expected, aws[read_identity].required
-    definition, setup = aws[read_definition].value, aws[read_setup].value
+    expected = aws.expected
+    identity = aws[read_identity].required
+    definition = aws[read_definition].value
+    setup = aws[read_setup].value
     requirements: dict[str, tuple[str, Sequence[Permission]]] = {
         kind: (arn, [to_invoke(identity, hooks)])
         for kind, (arn, hooks) in hook_callers(expected, setup).items()
@@ -112,10 +115,11 @@ def hook_callers(
     """
     function_roles = setup.hook_roles if setup else ()
     hooks_by_role: dict[str, list[str]] = {}
-    for function, role in sorted(function_roles, key=lambda one: one[::-1]):
+    for role, function in sorted((role, function) for function, role in function_roles):
         if function in expected.hooks:
             hooks_by_role.setdefault(role, []).append(function)
-    return {f"hook {n}" if n > 1 else "hook": one for n, one in enumerate(hooks_by_role.items(), 1)}
+    numbered = enumerate(hooks_by_role.items(), 1)
+    return {f"hook {number}" if number > 1 else "hook": entry for number, entry in numbered}
 
 
 def get_role(aws: Aws, arn: str) -> QueryResult[Role]:
@@ -143,7 +147,9 @@ def _parse_trusted_services(role: Mapping[str, Any]) -> frozenset[str]:
 
 def _list(value: Any) -> Iterable[Any]:
     """Normalise a policy element, which may be missing, a single value or a list."""
-    return value if isinstance(value, list) else [] if value is None else [value]
+    if value is None:
+        return []
+    return value if isinstance(value, list) else [value]
 
 
 def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> QueryResult[tuple[str, ...]]:
@@ -281,15 +287,10 @@ def check_roles(
     simulation_checks = dict(_SIMULATION_CHECK_NAMES)
     if "deployment" not in engine_principals:
         del simulation_checks["deployment"]
-    for kind, service in {
-        "task": _ECS_TASKS_PRINCIPAL,
-        "execution": _ECS_TASKS_PRINCIPAL,
-        **engine_principals,
-    }.items():
-        name, pending_reason = (
-            f"{kind} role",
-            pending.deployment if kind == "deployment" else pending.service,
-        )
+    task_principals = {"task": _ECS_TASKS_PRINCIPAL, "execution": _ECS_TASKS_PRINCIPAL}
+    for kind, service in (task_principals | engine_principals).items():
+        name = f"{kind} role"
+        pending_reason = pending.deployment if kind == "deployment" else pending.service
         if kind not in facts[read_roles]:
             checks.skip(
                 _explain_unknown_role(pending_reason, adopted_arns.get(kind, ""), kind), name
@@ -320,7 +321,7 @@ def _explain_unknown_role(pending_reason: str, adopted_arn: str, kind: str) -> s
     role isn't adopted."""
     if pending_reason and not adopted_arn:
         return pending_reason
-    source = ("the deployment configuration") if kind == "deployment" else "the task definition"
+    source = "the deployment configuration" if kind == "deployment" else "the task definition"
     return because(f"{source} doesn't specify this role or could not be read")
 
 

@@ -52,14 +52,10 @@ _LONG_ARN_FIX = (
 )
 _MAX_LISTED_PORTS = 10
 """Limits the ports that a result lists, because a container may map a whole range."""
-_SERVICE_CHECKS = (
-    "controller",
-    "desired count",
-    "steady",
-    "capacity providers",
-    "platform version",
-)
-_DEFINITION_CHECKS = ("container", "ports", "stop timeout", "secrets", "variables")
+_TASK_SET_CHECKS = ("steady", "capacity providers", "platform version")
+_SERVICE_CHECKS = ("controller", "desired count", *_TASK_SET_CHECKS)
+_CONTAINER_CHECKS = ("ports", "stop timeout", "secrets", "variables")
+_DEFINITION_CHECKS = ("container", *_CONTAINER_CHECKS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,7 +204,8 @@ def read_cluster(aws: Aws) -> ClusterFacts | None:
 @query("ecs:DescribeServices", absent=NO_SERVICE, per_service=True)
 def read_service(aws: Aws) -> ServiceFacts | None:
     """Read the service and its task sets, if it is active."""
-    cluster, name = aws.expected.names.cluster, aws.expected.ecs_service
+    cluster = aws.expected.names.cluster
+    name = aws.expected.ecs_service
     service = active_service.find(aws("ecs"), cluster, name, include=["TAGS"])
     return _parse_service(service) if service else None
 
@@ -228,10 +225,8 @@ def read_instances(aws: Aws) -> Placement | None:
         return None
     instances = EcsInstances(aws("ecs"), aws("ec2"), aws.expected.names.cluster)
     hosts = instances.of_service(aws.expected.ecs_service)
-    subnets, groups = (
-        {host.subnet for host in hosts},
-        {group for host in hosts for group in host.groups},
-    )
+    subnets = {host.subnet for host in hosts}
+    groups = {group for host in hosts for group in host.groups}
     return Placement(tuple(sorted(subnets)), tuple(sorted(groups))) if hosts else None
 
 
@@ -258,6 +253,7 @@ def read_definition(aws: Aws) -> Definition | None:
 
 
 def _parse_service(service: Mapping[str, Any]) -> ServiceFacts:
+    replacement = record_of_replacement(service)
     return ServiceFacts(
         status=str(service["status"]),
         controller=str(
@@ -272,9 +268,7 @@ def _parse_service(service: Mapping[str, Any]) -> ServiceFacts:
         ),
         rebalancing=str(service.get("availabilityZoneRebalancing") or ""),
         short_arn=str(service.get("serviceArn")).count("/") == 1,
-        desired_later=replacement.tasks
-        if (replacement := record_of_replacement(service))
-        else None,
+        desired_later=replacement.tasks if replacement else None,
         described=service,
     )
 
@@ -367,7 +361,9 @@ def check_service(
     An adopted resource must exist even before the stacks do. An adopted service need not match
     ``[service]``, which then only describes its tasks for rehearsals.
     """
-    names, adopt, fix = expected.names, expected.adopt, f"correct [names], or {checks.redeploy}"
+    names = expected.names
+    adopt = expected.adopt
+    fix = f"correct [names], or {checks.redeploy}"
     missing = f"ECS cluster {names.cluster} is missing or inactive"
     pending_reason = "" if adopt.cluster else pending.service
     cluster = checks.value(facts[read_cluster], "cluster", missing, fix, pending_reason)
@@ -424,8 +420,7 @@ def _check_service_settings(
         _check_desired_count(checks, expected, service)
     if not will_switch and service.controller != controller:
         checks.skip(
-            because(f"the service's deployment controller is not {controller}"),
-            *_SERVICE_CHECKS[2:],
+            because(f"the service's deployment controller is not {controller}"), *_TASK_SET_CHECKS
         )
         return
     _check_steady_state(checks, service)
@@ -450,7 +445,8 @@ def _check_desired_count(checks: Checklist, expected: Expected, service: Service
     checks.require(
         tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
-        f"{counted(service.desired, 'task')} ({expected.service.desired_count} in the configuration)"
+        f"{counted(service.desired, 'task')} ({expected.service.desired_count} in the "
+        "configuration)"
         + (
             ""
             if restored_count is None
@@ -490,7 +486,8 @@ def _check_capacity_providers(
     service is adopted, match the configuration."""
     actual = service.primary.providers if service.primary else service.providers
     base = service.primary.on_demand_base if service.primary else 0
-    name, finding = "capacity providers", _format_strategy(actual, base) or "none"
+    name = "capacity providers"
+    finding = _format_strategy(actual, base) or "none"
     # A guarded service may use the FARGATE launch type, which needs no provider in the cluster.
     unassociated = set(actual) - cluster.providers if cluster and not expected.in_place else set()
     configured = {
@@ -499,7 +496,10 @@ def _check_capacity_providers(
         if weight
     }
     if unassociated:
-        fix = f"add {join_sorted(unassociated)} to the cluster (`aws ecs put-cluster-capacity-providers`)"
+        fix = (
+            f"add {join_sorted(unassociated)} to the cluster (`aws ecs "
+            "put-cluster-capacity-providers`)"
+        )
         checks.fail(
             name,
             f"{finding}; {join_sorted(unassociated)} is not associated with the ECS cluster",
@@ -511,9 +511,10 @@ def _check_capacity_providers(
         or (_is_same_strategy(actual, configured) and base == expected.service.on_demand_base),
         name,
         finding,
-        f"the configuration file specifies {_format_strategy(configured, expected.service.on_demand_base)}. "
-        "Correct service.capacity_providers and on_demand_base, or recreate the service. "
-        "Deployments don't change a service's capacity providers",
+        "the configuration file specifies "
+        f"{_format_strategy(configured, expected.service.on_demand_base)}. Correct "
+        "service.capacity_providers and on_demand_base, or recreate the service. Deployments "
+        "don't change a service's capacity providers",
     )
 
 
@@ -553,7 +554,8 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     if facts[read_service].value is None:
         checks.skip(because("the ECS service is missing or unreadable"), name, *_DEFINITION_CHECKS)
         return
-    missing, fix = ("the running revision was deregistered or deleted"), "deploy an active revision"
+    missing = "the running revision was deregistered or deleted"
+    fix = "deploy an active revision"
     definition = checks.value(facts[read_definition], name, missing, fix)
     if definition is None:
         checks.skip(because("the task definition could not be read"), *_DEFINITION_CHECKS)
@@ -569,7 +571,8 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
         f"expected family {family} and network mode {' or '.join(modes)}. Correct names.family, "
         "or register and deploy a matching revision",
     )
-    expected_name, container = expected.service.container, definition.deployed(expected)
+    expected_name = expected.service.container
+    container = definition.deployed(expected)
     container_names = join_sorted(candidate.name for candidate in definition.containers)
     checks.require(
         container is not None,
@@ -584,7 +587,7 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     if container is None:
         checks.skip(
             because(f"the task definition has no container named {expected_name}"),
-            *_DEFINITION_CHECKS[1:],
+            *_CONTAINER_CHECKS,
         )
     else:
         _container(checks, expected, facts, definition, container)
@@ -605,14 +608,14 @@ def _container(
     """
     _check_port_mappings(checks, expected, facts, definition)
     server_container = definition.running_raft(expected.raft_ports, container.name) or container
-    container_note = "" if server_container is container else (f" for {server_container.name}")
+    container_note = "" if server_container is container else f" for {server_container.name}"
     _check_stop_timeout(checks, expected, server_container, container_note)
     if server_container.optional:
         checks.advise(
             False,
             "essential",
-            f"container {server_container.name} isn't essential, so ECS won't replace the task if the server "
-            "crashes",
+            f"container {server_container.name} isn't essential, so ECS won't replace the task if "
+            "the server crashes",
             f"register and deploy a revision in which {server_container.name} is essential",
             lenient=expected.in_place,
         )
@@ -629,17 +632,17 @@ def _check_port_mappings(
     Any container may map a port, since they share the task's address. In awsvpc mode, only the load
     balancer's port needs a mapping, so an adopted service may omit the others.
     """
-    service, primary = expected.service, facts[read_service].required.primary
+    service = expected.service
+    primary = facts[read_service].required.primary
     mapped = {port for container in definition.containers for port in container.ports}
-    traffic_ports = () if expected.in_place else (service.port, service.health[0])
+    health_port, _ = service.health
+    traffic_ports = () if expected.in_place else (service.port, health_port)
     needed = {*traffic_ports, *expected.raft_ports}
-    unmapped, listed_ports = (
-        needed - mapped,
-        mapped if len(mapped) <= _MAX_LISTED_PORTS else mapped & needed,
-    )
-    finding = (f"the task definition maps {numbers(listed_ports) or 'no ports'}") + (
-        f" (missing {numbers(unmapped)})" if unmapped else ""
-    )
+    unmapped = needed - mapped
+    listed_ports = mapped if len(mapped) <= _MAX_LISTED_PORTS else mapped & needed
+    finding = f"the task definition maps {numbers(listed_ports) or 'no ports'}"
+    if unmapped:
+        finding += f" (missing {numbers(unmapped)})"
     target_ports = primary.target_ports if primary and expected.has_load_balancer else ()
     if len(target_ports) > 1:
         checks.fail(
@@ -649,7 +652,10 @@ def _check_port_mappings(
             SECOND_SERVICE,
         )
     elif target_ports and service.port not in target_ports:
-        finding = f"the load balancer forwards to port {target_ports[0]}, but service.port is {service.port}"
+        finding = (
+            f"the load balancer forwards to port {target_ports[0]}, but service.port is "
+            f"{service.port}"
+        )
         checks.fail("ports", finding, f"set service.port = {target_ports[0]}")
     elif unmapped and expected.adopt.service and (service.port in mapped or expected.in_place):
         checks.skip(
@@ -672,10 +678,10 @@ def _check_stop_timeout(
     checks.advise(
         timeout >= min_timeout,
         "stop timeout",
-        f"{timeout} s{container_note} (a leader needs {DEPARTURE_SECONDS} s to transfer leadership and "
-        "leave the cluster)",
-        f"register and deploy a revision with stopTimeout {min_timeout}, so that ECS doesn't kill a "
-        "node while it's still a voter",
+        f"{timeout} s{container_note} (a leader needs {DEPARTURE_SECONDS} s to transfer "
+        "leadership and leave the cluster)",
+        f"register and deploy a revision with stopTimeout {min_timeout}, so that ECS doesn't kill "
+        "a node while it's still a voter",
         lenient=expected.in_place,
     )
 
@@ -698,8 +704,8 @@ def _check_plain_text_secrets(
         if exposed_names
         else f"none in plain text, {len(container.secrets)} by reference",
         "rotate the secret, because anyone who can describe task definitions can read it. Store "
-        f"the new value in Secrets Manager, reference it in {destination}, and register a new revision. "
-        "If the variable isn't a secret, add it to service.not_secret",
+        f"the new value in Secrets Manager, reference it in {destination}, and register a new "
+        "revision. If the variable isn't a secret, add it to service.not_secret",
         lenient=expected.in_place,
     )
 
@@ -714,6 +720,7 @@ def _check_required_variables(checks: Checklist, expected: Expected, container: 
         f"{join_sorted(mismatched)} is missing or has the wrong value for {expected.dialect.name}"
         if mismatched
         else "all required environment variables are set",
-        f"register a revision with {join_sorted(f'{name}={required[name]}' for name in mismatched)}. "
-        "Otherwise, green nodes would become voters automatically, so the deployment is rejected",
+        "register a revision with "
+        f"{join_sorted(f'{name}={required[name]}' for name in mismatched)}. Otherwise, green "
+        "nodes would become voters automatically, so the deployment is rejected",
     )

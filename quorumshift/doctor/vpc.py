@@ -151,10 +151,8 @@ def read_surroundings(aws: Aws) -> Surroundings | None:
     used_subnets = (aws[read_subnets].value or {}).values()
     if not (vpc_ids := {subnet.vpc for subnet in used_subnets if not leads_out(subnet)}):
         return None
-    vpc_descriptions, routes = (
-        _describe_by_filter(aws, "describe_vpcs", "Vpcs", "vpc-id", vpc_ids),
-        _fetch_default_routes(aws, vpc_ids),
-    )
+    vpc_descriptions = _describe_by_filter(aws, "describe_vpcs", "Vpcs", "vpc-id", vpc_ids)
+    routes = _fetch_default_routes(aws, vpc_ids)
     ranges = {vpc["CidrBlock"] for vpc in vpc_descriptions} | {
         association["CidrBlock"]
         for vpc in vpc_descriptions
@@ -208,32 +206,32 @@ def read_security_groups(aws: Aws) -> Mapping[str, SecurityGroup] | None:
 def read_endpoints(aws: Aws) -> Mapping[str, Endpoint]:
     """Read the available VPC endpoints by short service name, such as ``ecr.api`` for
     ``com.amazonaws.us-east-1.ecr.api``."""
-    vpcs = {subnet.vpc for subnet in (aws[read_subnets].value or {}).values()} | {
-        aws.expected.adopt.vpc
-    }
+    vpcs = {subnet.vpc for subnet in (aws[read_subnets].value or {}).values()}
+    vpcs.add(aws.expected.adopt.vpc)
     endpoints = _describe_by_filter(
         aws, "describe_vpc_endpoints", "VpcEndpoints", "vpc-id", vpcs - {""}
     )
     available = (
         endpoint for endpoint in endpoints if str(endpoint.get("State")).lower() == "available"
     )
+    # S3 may have both kinds of endpoint. The gateway sorts last, so it wins.
+    ordered = sorted(available, key=lambda endpoint: endpoint.get("VpcEndpointType") == "Gateway")
     return {
-        match[1]: Endpoint(
-            endpoint.get("VpcEndpointType") != "Interface"
-            or bool(endpoint.get("PrivateDnsEnabled")),
-            frozenset(group["GroupId"] for group in endpoint.get("Groups") or ()),
-            str(endpoint.get("VpcEndpointId", "")),
-            frozenset(endpoint.get("RouteTableIds", ()))
-            if endpoint.get("VpcEndpointType") == "Gateway"
-            else None,
-            _is_restrictive_policy(endpoint.get("PolicyDocument")),
-        )
-        # S3 may have both kinds of endpoint. The gateway sorts last, so it wins.
-        for endpoint in sorted(
-            available, key=lambda endpoint: endpoint.get("VpcEndpointType") == "Gateway"
-        )
+        match[1]: _parse_endpoint(endpoint)
+        for endpoint in ordered
         if (match := _ENDPOINT_SERVICE_NAME.search(endpoint["ServiceName"]))
     }
+
+
+def _parse_endpoint(endpoint: Mapping[str, Any]) -> Endpoint:
+    kind = endpoint.get("VpcEndpointType")
+    return Endpoint(
+        private_dns=kind != "Interface" or bool(endpoint.get("PrivateDnsEnabled")),
+        groups=frozenset(group["GroupId"] for group in endpoint.get("Groups") or ()),
+        id=str(endpoint.get("VpcEndpointId", "")),
+        tables=frozenset(endpoint.get("RouteTableIds", ())) if kind == "Gateway" else None,
+        is_limited=_is_restrictive_policy(endpoint.get("PolicyDocument")),
+    )
 
 
 def _is_restrictive_policy(policy: str | None) -> bool:
@@ -284,8 +282,10 @@ def _parse_subnet(
 ) -> Subnet:
     """Parse a subnet and look up its default route. A subnet without its own route table uses the
     VPC's main table."""
-    subnet_id, vpc = str(description["SubnetId"]), str(description["VpcId"])
-    zone, cidr = str(description["AvailabilityZone"]), str(description.get("CidrBlock") or "")
+    subnet_id = str(description["SubnetId"])
+    vpc = str(description["VpcId"])
+    zone = str(description["AvailabilityZone"])
+    cidr = str(description.get("CidrBlock") or "")
     gateway, table = routes.get(subnet_id, routes.get(vpc, ("", "")))
     return Subnet(subnet_id, vpc, zone, cidr, gateway, public_addresses.get(gateway, ()), table)
 
@@ -300,9 +300,10 @@ def _fetch_default_routes(aws: Aws, vpcs: set[str]) -> dict[str, tuple[str, str]
             str(table.get("RouteTableId", "")),
         )
         for association in table.get("Associations") or ():
-            if subnet_or_vpc := association.get("SubnetId") or (
-                table["VpcId"] if association.get("Main") else ""
-            ):
+            subnet_or_vpc = association.get("SubnetId")
+            if not subnet_or_vpc and association.get("Main"):
+                subnet_or_vpc = table["VpcId"]
+            if subnet_or_vpc:
                 routes[str(subnet_or_vpc)] = gateway_and_table
     return routes
 
