@@ -1,1 +1,1 @@
-"""The commands. Each module adds the description and the options of its commands to a parser."""
+"""The CLI's commands. Each module adds its commands' options to a parser, and implements them."""

@@ -21,11 +21,11 @@ def add_approve(command: Any) -> None:
         "waits for approval only if you ask it to, for example with deployment.approve or `deploy "
         "--approval`."
     )
-    _add_options(command)
-    command.set_defaults(run=with_service("approve", partial(_decide, approved=True)))
+    _add_decision_options(command)
+    command.set_defaults(run=with_service("approve", partial(_record_decision, approved=True)))
 
 
-def _add_options(command: Any) -> None:
+def _add_decision_options(command: Any) -> None:
     command.epilog = (
         "exit codes: 0 decision recorded; 1 the command failed; 2 bad usage; 4 no deployment is "
         "waiting for approval, a different decision was already recorded, or it's too late to "
@@ -59,19 +59,24 @@ def _add_options(command: Any) -> None:
     add_options(command)
 
 
-def _decide(service: Service, options: argparse.Namespace, *, approved: bool) -> int:
+def _record_decision(service: Service, options: argparse.Namespace, *, approved: bool) -> int:
+    """Approve or reject the deployment in progress, and return the exit code.
+
+    The decision is refused if the deployment is held, isn't the one that the operator named, or
+    isn't waiting for an approval.
+    """
     command = "approve" if approved else "reject"
     if hold := service.views.hold():
         return report_exit(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
-    running = service.deployments.active()
-    if running is None or options.deployment not in (None, running):
-        text = f"the deployment in progress is {running}, not {options.deployment}"
+    active_id = service.deployments.active()
+    if active_id is None or options.deployment not in (None, active_id):
+        text = f"the deployment in progress is {active_id}, not {options.deployment}"
         return report_exit(
-            command, text if running else "no deployment is in progress", ExitCode.REFUSED
+            command, text if active_id else "no deployment is in progress", ExitCode.REFUSED
         )
     try:
-        pause, said = service.approver.decide(
-            running,
+        approval_point, decision = service.approver.decide(
+            active_id,
             PAUSES.get(options.at),
             approved=approved,
             who=options.initiator or somebody(),
@@ -79,16 +84,20 @@ def _decide(service: Service, options: argparse.Namespace, *, approved: bool) ->
         )
     except InvalidRequest as error:
         return report_exit(command, error, ExitCode.REFUSED)
-    service.views.log_overruling(command, running, options.initiator or somebody(), options.comment)
+    service.views.log_overruling(
+        command, active_id, options.initiator or somebody(), options.comment
+    )
     document = {
-        "deployment": running,
-        "at": pause.name,
+        "deployment": active_id,
+        "at": approval_point.name,
         "approved": approved,
-        "reason": said.reason,
+        "reason": decision.reason,
     }
-    words = service.messages
-    then = f"next, {words.after_approval(pause)}" if approved else words.after_rejection
-    text = f"Deployment {running} was {said.reason}; {then}. Follow it with `quorumshift watch`."
+    messages = service.messages
+    next_step = (
+        f"next, {messages.after_approval(approval_point)}" if approved else messages.after_rejection
+    )
+    text = f"Deployment {active_id} was {decision.reason}; {next_step}. Follow it with `quorumshift watch`."
     put(options.output, document, lambda: text)
     return ExitCode.OK
 
@@ -101,5 +110,5 @@ def add_reject(command: Any) -> None:
         "rollback) instead, unless deployment.roll_back_others is true. To cancel a deployment "
         "that isn't waiting for approval, use `quorumshift stop`."
     )
-    _add_options(command)
-    command.set_defaults(run=with_service("reject", partial(_decide, approved=False)))
+    _add_decision_options(command)
+    command.set_defaults(run=with_service("reject", partial(_record_decision, approved=False)))

@@ -13,8 +13,8 @@ from quorumshift.cli.service import default_configuration, tell
 from quorumshift.domain.text import and_list
 from quorumshift.files import read_text
 
-_FOLDERS = {"cdk": Path("cdk.out"), "terraform": Path("quorumshift-guard")}
-"""Each format of ``synth`` → its default folder."""
+_DEFAULT_FOLDERS = {"cdk": Path("cdk.out"), "terraform": Path("quorumshift-guard")}
+"""The default output folder for each format of ``synth``."""
 
 
 def add_synth(command: Any) -> None:
@@ -35,7 +35,7 @@ def add_synth(command: Any) -> None:
     )
     command.add_argument(
         "--format",
-        choices=tuple(_FOLDERS),
+        choices=tuple(_DEFAULT_FOLDERS),
         default="cdk",
         help="cdk generates a cloud assembly; terraform generates a module that installs the guard "
         "on an existing cluster. The module requires the rolling engine, and doesn't need `cdk "
@@ -48,11 +48,11 @@ def add_synth(command: Any) -> None:
         help="the output folder (default: cdk.out, or quorumshift-guard with --format terraform)",
     )
     add_libraries(command)
-    command.set_defaults(run=_synth)
+    command.set_defaults(run=_run_synth)
 
 
 def add_libraries(command: Any) -> None:
-    """Add ``--libraries``."""
+    """Add ``--libraries``, which ``synth`` and ``install`` share."""
     command.add_argument(
         "--libraries",
         type=Path,
@@ -62,34 +62,38 @@ def add_libraries(command: Any) -> None:
     )
 
 
-def _synth(options: argparse.Namespace) -> int:
-    libraries = ["--libraries", str(options.libraries)] if options.libraries else []
+def _run_synth(options: argparse.Namespace) -> int:
+    """Generate the templates by running the CDK app in ``infra``, and print how to deploy them."""
+    library_args = ["--libraries", str(options.libraries)] if options.libraries else []
     files = options.config or [default_configuration()]
-    described = [word for file in files for word in ("--config", str(file))]
-    output = options.output or _FOLDERS[options.format]
-    where = ("--format", options.format, "--output", str(output))
-    code = run_module("synth", "infra", *described, *where, *libraries)
-    if code == ExitCode.DEPLOYED:
+    config_args = [arg for file in files for arg in ("--config", str(file))]
+    output = options.output or _DEFAULT_FOLDERS[options.format]
+    output_args = ("--format", options.format, "--output", str(output))
+    exit_code = run_module("synth", "infra", *config_args, *output_args, *library_args)
+    if exit_code == ExitCode.DEPLOYED:
         for file in files:
             warn_of_open_points(file)
-        put_text(f"Generated {output}. {_next_step(options.format, output)}.")
-    return code
+        put_text(f"Generated {output}. {_describe_next_step(options.format, output)}.")
+    return exit_code
 
 
 def warn_of_open_points(file: Path) -> None:
-    """Name the lines that ``init`` has marked, because it could not settle them."""
+    """Warn if a configuration file still has the ``# TO DO`` comments that ``init`` writes for
+    settings that it couldn't work out."""
     lines = enumerate(read_text(file).splitlines(), 1)
-    if marked := [str(number) for number, line in lines if line.lstrip().startswith("# TO DO")]:
+    if line_numbers := [
+        str(number) for number, line in lines if line.lstrip().startswith("# TO DO")
+    ]:
         tell(
-            f"Resolve the remaining TO DO comments in {file} (line {and_list(marked)}) before you "
+            f"Resolve the remaining TO DO comments in {file} (line {and_list(line_numbers)}) before you "
             "install."
         )
 
 
-def _next_step(format_: str, output: Path) -> str:
+def _describe_next_step(format_: str, output: Path) -> str:
     if format_ == "cdk":
         return f"To deploy, run `npx aws-cdk deploy --app {output} --all`"
-    # Terraform takes a source that does not begin with a dot for a registry's address.
+    # Terraform treats a relative source without a leading dot as a registry address.
     source = output.as_posix() if output.is_absolute() else f"./{output.as_posix()}"
     block = f'module "guard" {{ source = "{source}" }}'
     return (
@@ -113,8 +117,8 @@ def add_package(command: Any) -> None:
         metavar="FOLDER",
         help="the output folder (default: build)",
     )
-    command.set_defaults(run=_package)
+    command.set_defaults(run=_run_package)
 
 
-def _package(options: argparse.Namespace) -> int:
+def _run_package(options: argparse.Namespace) -> int:
     return run_module("package", "infra.packaging", "--output", str(options.output))

@@ -1,4 +1,9 @@
-"""``quorumshift deploy``: shows what will change, asks, starts an execution and follows it."""
+"""``quorumshift deploy``: previews a deployment, asks for confirmation, starts it and follows it.
+
+``rollback`` and ``resume`` share these steps. The *request* is the input of the Step Functions
+execution that runs the deployment. Repeating a command with the same ``--execution-name`` follows
+the *existing* execution instead of starting another.
+"""
 
 from __future__ import annotations
 
@@ -43,9 +48,9 @@ if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview
 
 LONGEST_NAME = 80
-"""The longest name of an execution that Step Functions accepts."""
-_NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,80}")
-"""A valid name. A leading hyphen would look like an option in the commands that we print."""
+"""Step Functions' limit for the name of an execution."""
+_VALID_EXECUTION_NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,80}")
+"""Excludes a leading hyphen, which would look like an option in the commands that we print."""
 
 
 def add_to(command: Any) -> None:
@@ -125,15 +130,15 @@ def add_to(command: Any) -> None:
 
 
 def add_approval(command: Any, default: str) -> None:
-    """Add the options that require the operator's approval. ``default``: for the help text."""
-    either = command.add_mutually_exclusive_group()
-    either.add_argument(
+    """Add ``--approval`` and ``--approval-at``. ``default`` appears only in the help text."""
+    approval = command.add_mutually_exclusive_group()
+    approval.add_argument(
         "--approval",
         action=argparse.BooleanOptionalAction,
         help="wait for `quorumshift approve` at the points listed in deployment.approve, or at "
         f"before-traffic if none are listed (default: {default})",
     )
-    either.add_argument(
+    approval.add_argument(
         "--approval-at",
         action="append",
         choices=APPROVALS,
@@ -145,7 +150,7 @@ def add_approval(command: Any, default: str) -> None:
 
 
 def add_start_options(command: Any, *, goes_back: bool = False) -> None:
-    """Add the options of every command that starts a deployment."""
+    """Add the options that ``deploy`` and ``rollback`` share."""
     command.add_argument(
         "--description",
         metavar="TEXT",
@@ -206,16 +211,18 @@ def add_start_options(command: Any, *, goes_back: bool = False) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Deploy; return the exit code."""
+    """Build a request from the options of ``deploy``, deploy it, and return the exit code."""
     from quorumshift.cli.definition_file import names_a_file
 
     if options.apply_settings and options.task_definition is not None:
-        why = "--apply-settings is not allowed with --task-definition"
-        return report_exit("deploy", why, ExitCode.USAGE)
-    file = options.task_definition if names_a_file(options.task_definition or "") else None
+        message = "--apply-settings is not allowed with --task-definition"
+        return report_exit("deploy", message, ExitCode.USAGE)
+    definition_path = (
+        options.task_definition if names_a_file(options.task_definition or "") else None
+    )
     request = {
         "image": options.image,
-        "taskDefinition": None if file else options.task_definition,
+        "taskDefinition": None if definition_path else options.task_definition,
         "applySettings": options.apply_settings or None,
         "skipPreDeploy": options.skip_pre_deploy or None,
         "everyNode": options.every_node or None,
@@ -227,20 +234,24 @@ def run(options: argparse.Namespace) -> int:
     if options.source is not None:
         repository, _, commit = options.source.rpartition("@")
         request["source"] = {"repository": repository, "commit": commit}
-    return start("deploy", options, lambda service, known: request, file)
+    return start("deploy", options, lambda service, existing: request, definition_path)
 
 
 Target = Callable[["Service", "Execution | None"], dict[str, Any]]
-"""Returns the keys of the request that say what to deploy. Gets the execution of the same name, if
-one exists."""
+"""Builds a command's own part of the request, such as what to deploy. Its second argument is the
+existing execution with the same name, if any. Keys whose value is ``None`` aren't sent."""
 
 
 def start(
-    command: str, options: argparse.Namespace, target: Target, file: str | None = None
+    command: str,
+    options: argparse.Namespace,
+    build_request: Target,
+    definition_path: str | None = None,
 ) -> int:
-    """Preview, ask, start and follow. ``file``: the path of a task definition to register."""
+    """Check the options that ``deploy`` and ``rollback`` share, run the deployment, and return the
+    exit code. ``definition_path`` is a task definition file to register, if any."""
     initiator = options.initiator if options.initiator is not None else somebody()
-    words = {
+    shared_keys = {
         "description": options.description and first_line(options.description),
         "deploymentConfig": options.deployment_config,
         "initiator": initiator,
@@ -248,19 +259,21 @@ def start(
         "allowDegraded": options.allow_degraded or None,
     }
     name = options.execution_name or default_name(datetime.now(UTC), initiator)
-    if not _NAME.fullmatch(name):
-        what = (
+    if not _VALID_EXECUTION_NAME.fullmatch(name):
+        message = (
             f"--execution-name {name!r} is not valid; use 1 to {LONGEST_NAME} letters, digits, "
             "'-' or '_', and do not start with '-'"
         )
-        return report_exit(command, what, ExitCode.USAGE)
+        return report_exit(command, message, ExitCode.USAGE)
     if not (options.yes or options.dry_run) and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        what = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
-        return report_exit(command, what, ExitCode.USAGE)
+        message = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
+        return report_exit(command, message, ExitCode.USAGE)
     return explained(
         command,
         options,
-        lambda service: _start(command, service, options, name, target, words, file),
+        lambda service: _start(
+            command, service, options, name, build_request, shared_keys, definition_path
+        ),
     )
 
 
@@ -269,35 +282,48 @@ def _start(
     service: Service,
     options: argparse.Namespace,
     name: str,
-    target: Target,
-    words: dict[str, Any],
-    path: str | None,
+    build_request: Target,
+    shared_keys: dict[str, Any],
+    definition_path: str | None,
 ) -> int:
+    """Build the request, preview and confirm it, and start the execution ``name``. Return the exit
+    code.
+
+    If that execution already exists, there is no preview or prompt. A task definition file is
+    registered only after the confirmation.
+    """
     from quorumshift.cli.definition_file import read_definition
     from quorumshift.cli.preview import DefinitionFile, adapt_request_to_stacks, without_defaults
     from quorumshift.domain.request.containers import PENDING_IMAGE
 
-    file = DefinitionFile(path, read_definition(path, os.environ)) if path else None
+    file = (
+        DefinitionFile(definition_path, read_definition(definition_path, os.environ))
+        if definition_path
+        else None
+    )
     service.use_deployed_configuration()
     check_wait_until(service, options.wait_until)
-    looks = options.execution_name and not options.dry_run
-    known = service.executions.find(name) if looks else None
-    asked = {**words, **target(service, known)}
-    request = {key: value for key, value in asked.items() if value is not None}
-    if not known:
-        preview = _previewed(command, service, options, request, file)
-        ended = _ended(command, preview, options, unwatched="ignoreAlarms" in request)
-        if ended is not None:
-            return ended
+    may_reuse_execution = options.execution_name and not options.dry_run
+    existing = service.executions.find(name) if may_reuse_execution else None
+    all_keys = {**shared_keys, **build_request(service, existing)}
+    request = {key: value for key, value in all_keys.items() if value is not None}
+    if not existing:
+        preview = _show_preview(command, service, options, request, file)
+        exit_code = _confirm_or_report(
+            command, preview, options, unwatched="ignoreAlarms" in request
+        )
+        if exit_code is not None:
+            return exit_code
         # asServed identifies a rollback, which skips pre-deploy steps. Older stacks refuse the key.
-        stack = service.release if command == "rollback" and "asServed" not in request else None
-        if preview.as_served or (stack and "asServed" in stack.request_keys):
+        release = service.release if command == "rollback" and "asServed" not in request else None
+        if preview.as_served or (release and "asServed" in release.request_keys):
             request["asServed"] = True
     if file:
+        # The registered revision carries the image, or a placeholder until the commit is built.
         image = PENDING_IMAGE if "source" in request else request.pop("image", None)
-        request["taskDefinition"] = _registered(service, file, image, known)
-    if known:
-        request = without_defaults(request, service.configuration.deployment, known.request)
+        request["taskDefinition"] = _registered(service, file, image, existing)
+    if existing:  # omit the same defaults as the existing request, so that the two can be compared
+        request = without_defaults(request, service.configuration.deployment, existing.request)
     else:
         request, _ = adapt_request_to_stacks(service, request)
     return launch(command, service, name, request, options)
@@ -306,89 +332,104 @@ def _start(
 def launch(
     command: str, service: Service, name: str, request: dict[str, Any], options: argparse.Namespace
 ) -> int:
-    """Start the execution, and follow it if the options say so. Returns the exit code."""
-    execution, new = service.executions.start(name, request)
-    tell(f"{'started' if new else 'already started'}: {execution.id}")
+    """Start the execution unless it exists, follow it if requested, and return the exit code."""
+    execution, is_new = service.executions.start(name, request)
+    tell(f"{'started' if is_new else 'already started'}: {execution.id}")
     if link := execution_page(execution.id):
         tell(f"console: {link}")
-    return _followed(command, service, execution, options)
+    return _follow_if_requested(command, service, execution, options)
 
 
 def _registered(
-    service: Service, file: DefinitionFile, image: str | None, known: Execution | None
+    service: Service, file: DefinitionFile, image: str | None, existing: Execution | None
 ) -> str:
-    """Register the file, and return the revision's ARN. If an execution of this name is ``known``,
-    return the revision that it deploys instead."""
+    """Register a task definition file, and return the revision's ARN.
+
+    If the execution already exists, return the revision that it deploys instead. Raises
+    ``InvalidRequest`` if that revision differs from the file with ``image`` filled in.
+    """
     from quorumshift.cli.preview import pin_file
     from quorumshift.domain.request.preview import changes
 
     definitions = service.definitions
-    if known is None:
+    if existing is None:  # the preview has already written the image into the contents
         return definitions.register_file(file.contents)
-    earlier = str(known.request.get("taskDefinition"))
+    existing_revision = str(existing.request.get("taskDefinition"))
     _, contents = pin_file(service, file, image)
-    if not earlier.startswith("arn:") or changes(definitions.contents(earlier), contents):
+    if not existing_revision.startswith("arn:") or changes(
+        definitions.contents(existing_revision), contents
+    ):
         raise InvalidRequest(
-            f"execution {known.name} already exists, and its task definition differs from "
+            f"execution {existing.name} already exists, and its task definition differs from "
             f"{file.path}; use a different --execution-name"
         )
-    return earlier
+    return existing_revision
 
 
-def _previewed(
+def _show_preview(
     command: str,
     service: Service,
     options: argparse.Namespace,
     request: dict[str, Any],
     file: DefinitionFile | None,
 ) -> Preview:
-    """Preview the deployment. Raises ``InvalidRequest``."""
+    """Validate the request, and print and return a preview of the deployment.
+
+    The preview also reports differences between the configuration file and the stacks (*drift*),
+    and has a refusal if the stacks' release is too old for the request. Raises ``InvalidRequest``.
+    """
     from quorumshift.cli import preview as requests
     from quorumshift.cli.preview import gather
 
-    checked = requests.checked(request, service.configuration.deployment)
-    if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
-        then = service.messages.after_approval(pause)
+    parsed = requests.checked(request, service.configuration.deployment)
+    if (
+        approval_point := ASKS.get(options.wait_until)
+    ) and approval_point.name not in parsed.approval:
+        next_step = service.messages.after_approval(approval_point)
         raise InvalidRequest(
             f"--wait-until {options.wait_until}: this deployment does not wait for approval "
-            f"before {then}; add --approval-at {pause.name}"
+            f"before {next_step}; add --approval-at {approval_point.name}"
         )
-    goes_back = command == "rollback"
-    preview = gather(service, replace(checked, as_served=goes_back), file)
+    is_rollback_command = command == "rollback"
+    preview = gather(service, replace(parsed, as_served=is_rollback_command), file)
     if service.drift:
-        is_rollback = goes_back or checked.goes_back
+        is_rollback = is_rollback_command or parsed.goes_back
         preview = requests.report_drift(preview, service.drift, request, is_rollback=is_rollback)
     if not preview.refusals:
-        too_old = requests.adapt_request_to_stacks(service, request)[1]
-        if not file and not (checked.source or (checked.image and not checked.task_definition)):
-            too_old = too_old or requests.why_not_copied(service, request, preview)
-        if checked.source and (file or checked.task_definition):
-            too_old = too_old or requests.check_source_with_definition(service)
-        preview = replace(preview, refusals=(too_old,) if too_old else ())
-    if goes_back and preview.steps and (minutes := preview.steps[-1].minute):
-        offer = f"shifting traffic back takes {minutes} min; add --now to shift it all at once"
-        preview = replace(preview, notes=(offer, *preview.notes))
+        version_refusal = requests.adapt_request_to_stacks(service, request)[1]
+        if not file and not (parsed.source or (parsed.image and not parsed.task_definition)):
+            version_refusal = version_refusal or requests.why_not_copied(service, request, preview)
+        if parsed.source and (file or parsed.task_definition):
+            version_refusal = version_refusal or requests.check_source_with_definition(service)
+        preview = replace(preview, refusals=(version_refusal,) if version_refusal else ())
+    if is_rollback_command and preview.steps and (minutes := preview.steps[-1].minute):
+        hint = f"shifting traffic back takes {minutes} min; add --now to shift it all at once"
+        preview = replace(preview, notes=(hint, *preview.notes))
     tell(service.views.preview_page(preview))
     return preview
 
 
-def _ended(
+def _confirm_or_report(
     command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
 ) -> int | None:
-    """Return the exit code if the deployment is not started, after printing the JSON result."""
+    """Return ``None`` if the deployment may start. Otherwise, print the preview as the JSON result,
+    if requested, and return the exit code. A successful dry run is reported as ``skipped``."""
     from quorumshift.domain.serialization import to_json
 
-    code = _refused(command, preview, options, unwatched=unwatched)
-    if code is not None and options.output == "json":
-        ending = "refused" if code else "skipped"
+    exit_code = _confirm_start(command, preview, options, unwatched=unwatched)
+    if exit_code is not None and options.output == "json":
+        ending = "refused" if exit_code else "skipped"
         put("json", {"execution": None, "ending": ending, "preview": to_json(preview)}, str)
-    return code
+    return exit_code
 
 
-def _refused(
+def _confirm_start(
     command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
 ) -> int | None:
-    """Return the exit code if a check or the operator refuses the deployment."""
+    """Ask for confirmation, and return ``None`` if the deployment may start.
+
+    After a failed check, a dry run or a cancellation, print the reason and return the exit code.
+    """
     if preview.refusals:
         return report_exit(
             command, f"deployment not started: {preview.refusals[0]}", ExitCode.REFUSED
@@ -404,19 +445,20 @@ def _refused(
     return report_exit(command, "cancelled; nothing was started", ExitCode.REFUSED)
 
 
-def _followed(
+def _follow_if_requested(
     command: str, service: Service, execution: Execution, options: argparse.Namespace
 ) -> int:
+    """Follow the execution, or just print its state with ``--no-wait``. Return the exit code."""
     if options.wait:
         return follow(command, service, execution, options, until=options.wait_until)
-    code = conclude(service, execution, options.output)
+    exit_code = conclude(service, execution, options.output)
     if execution.running:
         tell(f"Follow it with: quorumshift watch {execution.name}")
-    return code
+    return exit_code
 
 
 def confirmed(question: str) -> bool:
-    """Ask on the terminal; anything but yes is no."""
+    """Ask a question on the terminal, and return whether the answer is ``y`` or ``yes``."""
     print(one_line(question), end="", file=sys.stderr, flush=True)
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
@@ -424,5 +466,5 @@ def confirmed(question: str) -> bool:
 def default_name(now: datetime, initiator: str) -> str:
     """Build a name like ``20261123T065000Z-ada-host``, which sorts by time and shows the
     initiator."""
-    who = re.sub(r"[^A-Za-z0-9_]+", "-", initiator).strip("-")
-    return f"{now:%Y%m%dT%H%M%SZ}-{who}"[:LONGEST_NAME].rstrip("-")
+    safe_initiator = re.sub(r"[^A-Za-z0-9_]+", "-", initiator).strip("-")
+    return f"{now:%Y%m%dT%H%M%SZ}-{safe_initiator}"[:LONGEST_NAME].rstrip("-")

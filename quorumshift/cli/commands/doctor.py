@@ -21,29 +21,29 @@ if TYPE_CHECKING:
 FIT = 0
 
 
-def add_to(verb: Any) -> None:
+def add_to(command: Any) -> None:
     """Define the command's description and options."""
-    verb.description = (
+    command.description = (
         "Check the prerequisites for a deployment. Each check reports OK, FAIL with a suggested "
         "fix, or SKIP with the reason. If quorumshift's CloudFormation stacks don't exist yet, "
         "the command checks the prerequisites for creating them. The command is read-only, and "
         "never reads the value of a secret."
     )
-    verb.epilog = (
+    command.epilog = (
         "exit codes: 0 no check failed; 1 the command failed; 2 bad usage, or a bad configuration; "
         "4 a check failed; 130 interrupted."
     )
-    add_options(verb)
-    verb.add_argument(
+    add_options(command)
+    command.add_argument(
         "--all",
         action="store_true",
         help="list every check, including those that passed or don't apply",
     )
-    verb.set_defaults(run=run)
+    command.set_defaults(run=run)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Run the checks; return the exit code."""
+    """Run the checks, print their results, and return the exit code."""
     return explained("doctor", options, lambda service: _run(service, options))
 
 
@@ -52,22 +52,27 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
     groups = diagnosis(service)
     put_checks(options.output, groups, brief=not options.all)
-    bad = any(group.state is CheckState.FAIL for group in groups)
-    return ExitCode.REFUSED if bad else FIT
+    has_failure = any(group.state is CheckState.FAIL for group in groups)
+    return ExitCode.REFUSED if has_failure else FIT
 
 
-def put_checks(form: str, groups: Sequence[Group], *, brief: bool = False) -> None:
-    """Print the results of checks, in the requested format."""
+def put_checks(output_format: str, groups: Sequence[Group], *, brief: bool = False) -> None:
+    """Print check results as JSON or text. ``brief`` text omits checks that passed or don't
+    apply."""
     from quorumshift.doctor import report
 
-    if form == "json":
+    if output_format == "json":
         put_out(as_json(report.as_json(groups)))
     else:
         put_out(report.as_text(groups, brief=brief), report.COLOURS)
 
 
 def diagnosis(service: Service) -> tuple[Group, ...]:
-    """Run all checks."""
+    """Compare the AWS account with what the configuration expects, and return the checks by group.
+
+    ``install`` calls this too. With ``--guard NAME``, the configuration comes from that guard's
+    stack instead of a file.
+    """
     from quorumshift.cli.deployed import read_drift
     from quorumshift.cli.installed import configuration_of
     from quorumshift.doctor.diagnose import diagnose
@@ -76,33 +81,40 @@ def diagnosis(service: Service) -> tuple[Group, ...]:
     from quorumshift.registry import server_kind
 
     kind = server_kind(service.configuration.raft.dialect)
-    needed = kind.environment(service.configuration.raft.waits_with)
-    by_name = getattr(service.options, "guard", None)
-    file = f"the stack {service.names.stack}" if by_name else str(service.options.config)
-    can = kind.capabilities(service.configuration.raft.without)
+    required_environment = kind.environment(service.configuration.raft.waits_with)
+    guard_name = getattr(service.options, "guard", None)
+    config_origin = (
+        f"the stack {service.names.stack}" if guard_name else str(service.options.config)
+    )
+    capabilities = kind.capabilities(service.configuration.raft.without)
     guard = service.installed
     expected = Expected(
         service.configuration,
-        file,
-        can,
-        needed,
+        config_origin,
+        capabilities,
+        required_environment,
         installed=configuration_of(guard),
         in_own_app=bool(guard and guard.stored and guard.in_own_app),
         installing=getattr(service.options, "verb", "") == "install",
         profile=service.options.profile,
     )
-    facts = _facts(service, expected)
-    if facts[read_observation].value:  # the stacks exist, and their function is active
+    facts = _run_queries(service, expected)
+    if facts[read_observation].value:  # the stacks exist, and their Lambda function is active
         expected = replace(expected, drift=read_drift(service))
     return diagnose(expected, facts)
 
 
-def _facts(service: Service, expected: Expected) -> Facts:
+def _run_queries(service: Service, expected: Expected) -> Facts:
+    """Run the read-only queries whose results the checks need.
+
+    If no query can run, return the error as the identity query's result, so that a check reports
+    it.
+    """
     from quorumshift.doctor.checks import QueryResult
     from quorumshift.doctor.diagnose import gather
     from quorumshift.doctor.queries import Facts, read_identity
 
     try:
         return gather(service.account, service.observe_at_once, expected)
-    except ObservationFailed as error:  # no such profile, no region: no query can run
+    except ObservationFailed as error:  # such as an unknown profile or a missing region
         return Facts({read_identity: QueryResult(unknown=str(error))})

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.domain.overview import GuardRow, Unguarded
 
-_READ_SECONDS = 20
+_READ_TIMEOUT_SECONDS = 20
 
 
 def add_to(command: Any) -> None:
@@ -38,6 +38,11 @@ def add_to(command: Any) -> None:
 
 
 def _run(options: argparse.Namespace) -> int:
+    """Print the region's guards and unguarded clusters, and return the exit code.
+
+    Text output shows the guards before the slow search for unguarded clusters. The command fails if
+    that search fails or a guard can't be read.
+    """
     from quorumshift.adapters.aws.account import Account, readable_errors
     from quorumshift.adapters.aws.ecs.paced import PacedEcs
     from quorumshift.adapters.aws.guards import every_guard
@@ -49,39 +54,41 @@ def _run(options: argparse.Namespace) -> int:
 
     names, lock = Names("quorumshift"), threading.Lock()
     account = Account(names, options.region, options.profile)
-    made = functools.cache(lambda service: account.client(service, _READ_SECONDS))
+    cached_client = functools.cache(lambda service: account.client(service, _READ_TIMEOUT_SECONDS))
 
     def client(service: str, *_: int) -> Client:
         with lock:  # a session cannot create two clients at once
-            return made(service)
+            return cached_client(service)
 
     with readable_errors(names):
         guards = every_guard(client("cloudformation"), client("lambda"))
         rows = rows_of(guards, client)
     if options.output == "text":
-        put_out(_guards_page(account.region, rows))
+        put_out(_format_guards(account.region, rows))
         if sys.stderr.isatty():
             tell(
                 "Searching for unguarded clusters. This can take over a minute in a large "
                 "account..."
             )
-    unguarded, trouble = [], ""
+    unguarded, search_error = [], ""
     try:
         with readable_errors(names):
             unguarded = find_unguarded(PacedEcs(client("ecs"), SystemClock()), guards)
     except ObservationFailed as error:
-        trouble = f"could not search for unguarded clusters: {error}"
+        search_error = f"could not search for unguarded clusters: {error}"
     if options.output == "json":
         lists = {"guards": to_json(rows), "unguarded": to_json(tuple(unguarded))}
-        put_out(as_json({**lists, "trouble": trouble}))
+        put_out(as_json({**lists, "trouble": search_error}))
     elif unguarded:
-        put_out(_unguarded_page(account.region, unguarded))
-    if trouble:
-        return report_exit("list", trouble, ExitCode.BROKEN)
-    return ExitCode.BROKEN if any(one.trouble for one in rows) else ExitCode.OK
+        put_out(_format_unguarded(account.region, unguarded))
+    if search_error:
+        return report_exit("list", search_error, ExitCode.BROKEN)
+    return ExitCode.BROKEN if any(row.trouble for row in rows) else ExitCode.OK
 
 
-def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
+def _format_guards(region: str, rows: Sequence[GuardRow]) -> str:
+    """Format the guards as a table, followed by notes on observe-only mode, read errors and open
+    alerts. If the table is too wide, each ECS cluster's name moves to a line of its own."""
     from quorumshift.domain.observe_only_text import NOT_GUARDED
     from quorumshift.domain.overview import OBSERVING
     from quorumshift.report.nodes import aligned
@@ -92,42 +99,46 @@ def _guards_page(region: str, rows: Sequence[GuardRow]) -> str:
     columns = ("guard", "cluster", "quorum", "healthy", "phase", "release")
     cells = [
         {
-            "guard": one.guard,
-            "cluster": one.cluster or "-",
-            "quorum": {True: "yes", False: "NO", None: "unknown"}[one.quorum],
-            "healthy": f"{one.healthy} of {one.nodes}" if one.nodes else "-",
-            "phase": one.phase or "unknown",
-            "release": one.release or "-",
+            "guard": row.guard,
+            "cluster": row.cluster or "-",
+            "quorum": {True: "yes", False: "NO", None: "unknown"}[row.quorum],
+            "healthy": f"{row.healthy} of {row.nodes}" if row.nodes else "-",
+            "phase": row.phase or "unknown",
+            "release": row.release or "-",
         }
-        for one in rows
+        for row in rows
     ]
     table = [{name: name for name in columns}, *cells]
     lines = aligned(table, columns)
     if max(map(len, lines)) > width():
-        head, *others = aligned(table, [name for name in columns if name != "cluster"])
-        lines = [head]
-        for line, row in zip(others, rows, strict=True):
+        header, *row_lines = aligned(table, [name for name in columns if name != "cluster"])
+        lines = [header]
+        for line, row in zip(row_lines, rows, strict=True):
             lines += [line, *wrap_with_prefix("  in ", row.cluster)]
     for row in rows:
         lines += wrap_with_prefix(f"{row.guard}: ", NOT_GUARDED) if row.phase == OBSERVING else ()
     lines += (
         line
-        for one in rows
-        if one.trouble
-        for line in wrap_with_prefix(f"{one.guard}: ", one.trouble)
+        for row in rows
+        if row.trouble
+        for line in wrap_with_prefix(f"{row.guard}: ", row.trouble)
     )
     for row in (row for row in rows if row.reported):
-        status = f"`quorumshift status --guard {row.guard} --region {region}`"
+        status_command = f"`quorumshift status --guard {row.guard} --region {region}`"
         lines += wrap_with_prefix(
-            f"{row.guard}: ", f"open alerts: {', '.join(row.reported)}; see {status}"
+            f"{row.guard}: ", f"open alerts: {', '.join(row.reported)}; see {status_command}"
         )
     return "\n".join(lines)
 
 
-def _unguarded_page(region: str, unguarded: Sequence[Unguarded]) -> str:
-    """Each command has a line of its own, and stays whole, so that it can be pasted."""
+def _format_unguarded(region: str, unguarded: Sequence[Unguarded]) -> str:
+    """List the unguarded clusters, each with an ``init`` command. The commands aren't wrapped, so
+    that they can be pasted."""
     lines = ["", "These services appear to run clusters but have no guard:"]
-    for one in unguarded:
-        which = f"{one.cluster}/{','.join(one.services)} --region {region}"
-        lines += [f"{one.server}, {one.nodes} nodes:", f"  quorumshift init --from-service {which}"]
+    for candidate in unguarded:
+        arguments = f"{candidate.cluster}/{','.join(candidate.services)} --region {region}"
+        lines += [
+            f"{candidate.server}, {candidate.nodes} nodes:",
+            f"  quorumshift init --from-service {arguments}",
+        ]
     return "\n".join(lines)

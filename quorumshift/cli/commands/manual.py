@@ -130,8 +130,8 @@ MOVED = {
     "your-own-raft#openraft": "your-own-raft#libraries",
     "zookeeper#traps": "zookeeper#pitfalls",
 }
-"""A page or section of an earlier release → where its text is. Installed guards and users' files
-keep the old names. A section that is not listed has moved with its page."""
+"""The current location of pages and sections whose old names still appear in installed guards and
+users' files. A section that isn't listed has moved with its page."""
 
 
 def add_to(command: Any) -> None:
@@ -152,20 +152,21 @@ def add_to(command: Any) -> None:
 
 
 def _run(options: argparse.Namespace) -> int:
+    """Print the requested page or section, or else the list of pages. Return the exit code."""
     if not options.page:
-        put_out(_contents())
+        put_out(_format_contents())
         return ExitCode.OK
-    given, anchor = resolve(options.page)
+    page_name, anchor = resolve(options.page)
     files = pages()
-    if given not in files:
+    if page_name not in files:
         return report_exit(
-            "manual", f"unknown page {given!r}; choose from {', '.join(files)}", ExitCode.USAGE
+            "manual", f"unknown page {page_name!r}; choose from {', '.join(files)}", ExitCode.USAGE
         )
-    text = files[given].read_text(encoding="utf-8")
-    if anchor and anchor not in (found := sections(text)):
+    text = files[page_name].read_text(encoding="utf-8")
+    if anchor and anchor not in (page_sections := sections(text)):
         return report_exit(
             "manual",
-            f"unknown section {anchor!r}; choose from {', '.join(found)}",
+            f"unknown section {anchor!r}; choose from {', '.join(page_sections)}",
             ExitCode.USAGE,
         )
     put_out((sections(text)[anchor] if anchor else text).rstrip())
@@ -173,31 +174,32 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def pages() -> dict[str, Path]:
-    """Return each page's name → its file, in the order in which the pages are listed."""
+    """Map each page's name to its file, in the order of the table of contents."""
     docs = bundle.root() / "docs"
     files = [docs / f"{INDEX}.md", *sorted((docs / "blue-green").glob("*.md"))]
     files += [docs / f"{name}.md" for name in GUIDE]
     for folder in FOLDERS:
         files += sorted((docs / folder).glob("*.md"))
-    return {_page_name(file.as_posix()): file for file in files}
+    return {_parse_page_name(file.as_posix()): file for file in files}
 
 
-def _page_name(path: str) -> str:
+def _parse_page_name(path: str) -> str:
+    """Return the page name for a path, such as ``runbook`` for ``docs/runbook.md``."""
     parts = path.removesuffix(".md").split("/")
     with_folder = "/".join(parts[-2:])
     return with_folder if with_folder in QUALIFIED else parts[-1]
 
 
-def resolve(given: str) -> tuple[str, str]:
-    """Return today's page and anchor for a name, a path, or a link from another page."""
-    path, _, anchor = given.strip().lower().partition("#")
-    name = _page_name(path)
-    if moved := MOVED.get(f"{name}#{anchor}"):
-        name, _, anchor = moved.partition("#")
+def resolve(link: str) -> tuple[str, str]:
+    """Return the current page name and anchor for a name, a path, or a link from another page."""
+    path, _, anchor = link.strip().lower().partition("#")
+    name = _parse_page_name(path)
+    if new_location := MOVED.get(f"{name}#{anchor}"):
+        name, _, anchor = new_location.partition("#")
     return MOVED.get(name, name), anchor
 
 
-def _contents() -> str:
+def _format_contents() -> str:
     """List the pages with their titles, folder by folder."""
     headings = {INDEX: "start here", **dict.fromkeys(GUIDE, "guard, in reading order")}
     groups: dict[str, list[str]] = {}
@@ -209,13 +211,25 @@ def _contents() -> str:
 
 
 def sections(page: str) -> dict[str, str]:
-    """Return each heading's anchor → its text, up to the next heading of its level or above."""
-    fenced = [block.span() for block in re.finditer(r"^```.*?^```", page, re.M | re.S)]
-    found = re.finditer(r"^(#+) (.*)$", page, re.M)
-    heads = [one for one in found if not any(a < one.start() < b for a, b in fenced)]
+    """Map each Markdown heading's anchor to its section, which runs up to the next heading of the
+    same or a higher level. Lines in code blocks don't count as headings."""
+    code_blocks = [block.span() for block in re.finditer(r"^```.*?^```", page, re.M | re.S)]
+    matches = re.finditer(r"^(#+) (.*)$", page, re.M)
+    headings = [
+        match
+        for match in matches
+        if not any(start < match.start() < end for start, end in code_blocks)
+    ]
 
-    def text(head: re.Match[str]) -> str:
-        later = (one for one in heads if one.start() > head.start() and one[1] <= head[1])
-        return page[head.start() : next((one.start() for one in later), len(page))]
+    def text(heading: re.Match[str]) -> str:
+        section_ends = (
+            match
+            for match in headings
+            if match.start() > heading.start() and match[1] <= heading[1]
+        )
+        return page[heading.start() : next((match.start() for match in section_ends), len(page))]
 
-    return {re.sub(r"[^\w -]", "", one[2]).lower().replace(" ", "-"): text(one) for one in heads}
+    return {
+        re.sub(r"[^\w -]", "", match[2]).lower().replace(" ", "-"): text(match)
+        for match in headings
+    }

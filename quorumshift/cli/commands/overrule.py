@@ -1,4 +1,4 @@
-"""``quorumshift unlock`` and ``pause``: the operator overrules the guard."""
+"""``quorumshift unlock`` and ``pause``: let the operator override the guard."""
 
 from __future__ import annotations
 
@@ -16,11 +16,13 @@ from quorumshift.domain.request.request import first_line
 if TYPE_CHECKING:
     from quorumshift.guard.operator_overrides import Overruler
 
-_HOUR, _LONGEST_SECONDS = 3600, 48 * 3600
+_DEFAULT_UNLOCK_SECONDS = 3600
+_MAX_UNLOCK_SECONDS = 48 * 3600
 
 
 def overruler(service: Service) -> Overruler:
-    """Build what overrules this service's guard. Raises ``InvalidRequest`` if it has none."""
+    """Build the object that applies an operator's overrides, such as unlocks and pauses, to the
+    guard. Raises ``InvalidRequest`` for a blue/green service."""
     from typing import cast
 
     from quorumshift.guard.deployments import RollingDeployments
@@ -33,11 +35,11 @@ def overruler(service: Service) -> Overruler:
             "`quorumshift stop`"
         )
     deployments = cast(RollingDeployments, service.deployments)
-    lambdas, reconciler = service.client("lambda", 10), service.names.function(RECONCILE)
-    return Overruler(deployments, lambdas, reconciler, tell)
+    lambda_client, reconciler_name = service.client("lambda", 10), service.names.function(RECONCILE)
+    return Overruler(deployments, lambda_client, reconciler_name, tell)
 
 
-def _add_who(command: Any) -> None:
+def _add_audit_options(command: Any) -> None:
     command.add_argument(
         "--reason",
         metavar="TEXT",
@@ -75,18 +77,19 @@ def add_unlock(command: Any) -> None:
         "--for",
         dest="seconds",
         type=seconds_of,
-        default=_HOUR,
+        default=_DEFAULT_UNLOCK_SECONDS,
         metavar="TIME",
         help="how long the nodes stay unlocked, such as 90s, 20m or 1h30m (default: 1h; maximum: "
         "48h)",
     )
-    _add_who(command)
+    _add_audit_options(command)
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     add_options(command)
-    command.set_defaults(run=with_service("unlock", _unlock))
+    command.set_defaults(run=with_service("unlock", _run_unlock))
 
 
-def _unlock(service: Service, options: argparse.Namespace) -> int:
+def _run_unlock(service: Service, options: argparse.Namespace) -> int:
+    """Show the risk, ask for confirmation, unlock the chosen nodes, and return the exit code."""
     from quorumshift.domain.serialization import to_json
 
     if bool(options.nodes) == options.all:
@@ -94,7 +97,7 @@ def _unlock(service: Service, options: argparse.Namespace) -> int:
             "specify either the nodes to unlock or --all. Run `quorumshift status` to list the "
             "nodes"
         )
-    if options.seconds > _LONGEST_SECONDS:
+    if options.seconds > _MAX_UNLOCK_SECONDS:
         raise InvalidRequest(
             "--for cannot exceed 48h. To remove the guard, run `quorumshift uninstall`"
         )
@@ -102,13 +105,13 @@ def _unlock(service: Service, options: argparse.Namespace) -> int:
         raise InvalidRequest(
             "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
         )
-    guard = overruler(service)
-    by, why = first_line(options.initiator or somebody()), first_line(options.reason)
-    unlock, risk = guard.planned(options.nodes, options.seconds, by, why)
+    overrides = overruler(service)
+    initiator, reason = first_line(options.initiator or somebody()), first_line(options.reason)
+    unlock, risk = overrides.planned(options.nodes, options.seconds, initiator, reason)
     tell(risk)
     if not options.yes and not confirmed(f"Unlock {unlock.nodes}? [y/N] "):
         return report_exit("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
-    document = {**to_json(unlock), "released": guard.unlock(unlock)}
+    document = {**to_json(unlock), "released": overrides.unlock(unlock)}
     text = f"{unlock.text} When you are done, run `quorumshift resume`."
     put(options.output, document, lambda: text)
     return ExitCode.OK
@@ -126,19 +129,25 @@ def add_pause(command: Any) -> None:
         "exit codes: 0 paused; 1 the command failed; 2 bad usage; 4 there is no deployment to "
         "pause (you can't pause a rollback)."
     )
-    _add_who(command)
+    _add_audit_options(command)
     add_options(command)
-    command.set_defaults(run=with_service("pause", _pause))
+    command.set_defaults(run=with_service("pause", _run_pause))
 
 
-def _pause(service: Service, options: argparse.Namespace) -> int:
-    guard = overruler(service)
-    by = first_line(options.initiator or somebody())
-    why = first_line(options.reason)
-    if not ((record := guard.unfinished()) and guard.pause(record, f"{by} ({why})" if why else by)):
-        why = "no deployment is rolling out, so there is nothing to pause; see `quorumshift status`"
-        return report_exit("pause", why, ExitCode.REFUSED)
-    service.views.log_overruling("pause", record.id, by, why)
+def _run_pause(service: Service, options: argparse.Namespace) -> int:
+    """Pause the unfinished deployment, log who did so and why, and return the exit code."""
+    overrides = overruler(service)
+    initiator = first_line(options.initiator or somebody())
+    reason = first_line(options.reason)
+    if not (
+        (record := overrides.unfinished())
+        and overrides.pause(record, f"{initiator} ({reason})" if reason else initiator)
+    ):
+        reason = (
+            "no deployment is rolling out, so there is nothing to pause; see `quorumshift status`"
+        )
+        return report_exit("pause", reason, ExitCode.REFUSED)
+    service.views.log_overruling("pause", record.id, initiator, reason)
     text = (
         f"Deployment {record.id} will pause before the next node. To continue, run "
         "`quorumshift resume`."

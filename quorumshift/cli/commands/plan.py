@@ -1,5 +1,4 @@
-"""``quorumshift plan``: shows the handover's steps, and what the loss of a node would do at
-each."""
+"""``quorumshift plan``: shows a deployment's steps, and the effect of losing a node at each one."""
 
 from __future__ import annotations
 
@@ -13,7 +12,7 @@ from quorumshift.cli.views import BadObservation
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
 
 SAFE = 0
-"""The exit code if a step is safe, or nothing is left to do. Others: ``ExitCode``."""
+"""The exit code if the next step is safe, or no steps remain."""
 
 
 def add_to(command: Any) -> None:
@@ -54,7 +53,8 @@ def add_to(command: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Plan and print; return the exit code."""
+    """Print the plan, and return the exit code. Errors become one line unless ``--debug`` is
+    set."""
     if options.debug:
         return _run(options)
     try:
@@ -65,13 +65,13 @@ def run(options: argparse.Namespace) -> int:
         return report_exit("plan", error, ExitCode.BROKEN)
     except KeyboardInterrupt:
         return report_exit("plan", "interrupted", ExitCode.INTERRUPTED)
-    except Exception as error:  # noqa: BLE001 # one line for whatever we did not think of
+    except Exception as error:  # noqa: BLE001 # report unexpected errors without a traceback
         return broke("plan", error)
 
 
 def _run(options: argparse.Namespace) -> int:
-    text, safe = Service(options).views.plan(options)
+    text, is_next_step_safe = Service(options).views.plan(options)
     put_out(text)
-    if safe is None:
+    if is_next_step_safe is None:  # no plan could be made
         return ExitCode.BROKEN
-    return SAFE if safe else ExitCode.REFUSED
+    return SAFE if is_next_step_safe else ExitCode.REFUSED

@@ -43,12 +43,14 @@ def add_to(command: Any) -> None:
 
 
 def _run(options: argparse.Namespace) -> int:
+    """Print the chosen policy, and turn errors into exit codes. Only the guard's policies need the
+    service's configuration."""
     if options.kind == SELFTEST:
-        return ended("policy", options, _for_selftest)
-    return explained("policy", options, lambda service: _for_guard(service, options))
+        return ended("policy", options, _print_selftest_policy)
+    return explained("policy", options, lambda service: _print_guard_policy(service, options))
 
 
-def _for_selftest(options: argparse.Namespace) -> int:
+def _print_selftest_policy(options: argparse.Namespace) -> int:
     from quorumshift.adapters.aws.account import Account
     from quorumshift.names import Names
     from quorumshift.selftest.policy import selftest_policy
@@ -56,10 +58,11 @@ def _for_selftest(options: argparse.Namespace) -> int:
     account = Account(Names(SELFTEST), options.region, options.profile)
     if not account.region:
         raise InvalidRequest("no AWS region is set. Pass --region or set AWS_REGION")
-    return _print(selftest_policy(account.arn("", "")), options)
+    return _print_policy(selftest_policy(account.arn("", "")), options)
 
 
-def _for_guard(service: Service, options: argparse.Namespace) -> int:
+def _print_guard_policy(service: Service, options: argparse.Namespace) -> int:
+    """Print the guard's policy of the chosen kind, with its resource names filled in."""
     from quorumshift.install.policies import Policies
 
     if not service.node_by_node:
@@ -67,31 +70,37 @@ def _for_guard(service: Service, options: argparse.Namespace) -> int:
             'this command requires deployment.engine = "rolling". For blue/green, see '
             "docs/reference/permissions.md"
         )
-    prefix = service.account.arn("", "")
-    policies = Policies(service.configuration, prefix, _look_up(service, options.kind))
-    return _print(policies.of(options.kind), options)
+    account_arn = service.account.arn("", "")
+    policies = Policies(
+        service.configuration, account_arn, _look_up_resources(service, options.kind)
+    )
+    return _print_policy(policies.of(options.kind), options)
 
 
-def _print(policy: dict[str, Any], options: argparse.Namespace) -> int:
+def _print_policy(policy: dict[str, Any], options: argparse.Namespace) -> int:
+    """Print the policy, or only the part chosen with ``--part``, and return the exit code.
+
+    ``MANAGED`` and ``INLINE`` are IAM's size limits for managed and inline policies.
+    """
     from quorumshift.install.policy_splitting import INLINE, MANAGED, parts_of, size
 
     parts = parts_of(policy)
     if options.part is None:
         put_out(as_json(policy))
         if len(parts) > 1:
-            inline = (
+            inline_hint = (
                 (" You can also attach the whole policy to a role as an inline policy.")
                 if size(policy) <= INLINE
                 else ""
             )
-            _note(
+            _print_note(
                 f"This policy has {size(policy):,} characters, and the limit for a managed policy "
                 f"is {MANAGED:,}. Print it in parts with --part 1 to --part {len(parts)}, and "
-                f"attach each part.{inline}"
+                f"attach each part.{inline_hint}"
             )
     elif 1 <= options.part <= len(parts):
         put_out(as_json(parts[options.part - 1]))
-        _note(f"part {options.part} of {len(parts)}")
+        _print_note(f"part {options.part} of {len(parts)}")
     else:
         raise InvalidRequest(
             f"--part must be between 1 and {len(parts)} for this policy, got {options.part}"
@@ -99,8 +108,11 @@ def _print(policy: dict[str, Any], options: argparse.Namespace) -> int:
     return ExitCode.OK
 
 
-def _look_up(service: Service, kind: str) -> LookedUp:
-    """Read what only the account knows. Whoever asks for a policy may have no rights yet."""
+def _look_up_resources(service: Service, kind: str) -> LookedUp:
+    """Read from AWS the resource names that the policy needs and the configuration doesn't have.
+
+    A failure only prints a note, because someone who asks for a policy may have no permissions yet.
+    """
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.install.lookups import LookedUp, of_services, of_stack
     from quorumshift.install.policies import ON_CALL
@@ -111,17 +123,18 @@ def _look_up(service: Service, kind: str) -> LookedUp:
                 return of_services(service.client("ecs"), service.configuration)
             return of_stack(service.client("cloudformation"), service.names.stack)
     except ObservationFailed as error:
-        lacks = (
+        resources = (
             ("the log groups and task definition families")
             if kind == ON_CALL
             else ("the installed guard's KMS key")
         )
-        _note(
-            f"Could not look up {lacks} for this policy: {error}. Fix the error, then print the "
+        _print_note(
+            f"Could not look up {resources} for this policy: {error}. Fix the error, then print the "
             "policy again."
         )
         return LookedUp()
 
 
-def _note(text: str) -> None:
+def _print_note(text: str) -> None:
+    """Print wrapped text on standard error, so that standard output holds only the policy."""
     tell("\n".join(wrap_with_prefix("", text)))

@@ -1,4 +1,5 @@
-"""``quorumshift raft check``: tests whether a team's own Raft supports a handover."""
+"""``quorumshift raft check``: tests whether a cluster's nodes support the calls that quorumshift
+makes during a deployment."""
 
 from __future__ import annotations
 
@@ -24,51 +25,53 @@ if TYPE_CHECKING:
     from quorumshift.servers.base import ServerKind
 
 FIT = 0
-TOKEN = "QUORUMSHIFT_RAFT_TOKEN"  # the variable's name
+TOKEN = "QUORUMSHIFT_RAFT_TOKEN"  # an environment variable
 
 
-def add_to(verb: Any) -> None:
+def add_to(command: Any) -> None:
     """Define the command's description and options."""
-    verb.description = (
+    command.description = (
         "Check that a cluster's nodes support the calls that quorumshift makes when it moves Raft "
         "votes during a deployment. Each check reports OK, FAIL with a suggested fix, or SKIP "
         "with the reason. Run this against a test cluster. It's read-only unless you pass "
         f"--change. If the {TOKEN} environment variable is set, its value is sent to the nodes as "
         "a bearer token."
     )
-    verb.epilog = (
+    command.epilog = (
         "exit codes: 0 no check failed; 1 the command failed; 2 bad usage; 4 a check failed; 130 "
         "interrupted."
     )
-    verb.add_argument("action", choices=("check",), help="the action to run; check is the only one")
-    verb.add_argument(
+    command.add_argument(
+        "action", choices=("check",), help="the action to run; check is the only one"
+    )
+    command.add_argument(
         "nodes",
         nargs="+",
         metavar="URL",
         help="the URL of each node, such as http://10.0.0.1:8081 or localhost:22379",
     )
-    _add_how_to_ask(verb)
-    _add_what_to_change(verb)
-    verb.add_argument(
+    _add_connection_options(command)
+    _add_change_options(command)
+    command.add_argument(
         "--output",
         choices=("text", "json"),
         default="text",
         help="the output format (default: text)",
     )
-    add_debug(verb)
-    verb.set_defaults(run=run)
+    add_debug(command)
+    command.set_defaults(run=run)
 
 
-def _add_how_to_ask(verb: Any) -> None:
-    verb.add_argument(
+def _add_connection_options(command: Any) -> None:
+    command.add_argument(
         "--dialect",
-        choices=tuple(_kinds()),
+        choices=tuple(_list_checkable_kinds()),
         default=registry.OWN_RAFT,
         metavar="NAME",
-        help=f"the type of server: {', '.join(_kinds())} (default: %(default)s, the API defined in "
+        help=f"the type of server: {', '.join(_list_checkable_kinds())} (default: %(default)s, the API defined in "
         "docs/raft-over-http.yaml)",
     )
-    verb.add_argument(
+    command.add_argument(
         "--without",
         action="append",
         choices=OPTIONAL,
@@ -76,31 +79,31 @@ def _add_how_to_ask(verb: Any) -> None:
         help="a feature that your Raft implementation doesn't support, as in raft.without; can be "
         "repeated",
     )
-    verb.add_argument(
+    command.add_argument(
         "--api",
         type=Path,
         metavar="FILE",
         help="query the nodes using the [raft.http], [raft.kafka] or [raft.declared] settings in "
         "this file",
     )
-    verb.add_argument(
+    command.add_argument(
         "--secret-file",
         type=Path,
         metavar="FILE",
         help="a JSON file of credentials, with the same fields as raft.secret: ca, certificate and "
         "key, username and password, token",
     )
-    verb.add_argument(
+    command.add_argument(
         "--tls-name",
         metavar="NAME",
         default="",
         help="the name to verify in the nodes' TLS certificates, as in raft.tls_name (default: the "
         "node's address)",
     )
-    verb.add_argument(
+    command.add_argument(
         "--grpc", action="store_true", help="query the nodes over gRPC, as in raft.grpc"
     )
-    verb.add_argument(
+    command.add_argument(
         "--max-learners",
         type=int,
         metavar="NUMBER",
@@ -110,28 +113,28 @@ def _add_how_to_ask(verb: Any) -> None:
     )
 
 
-def _add_what_to_change(verb: Any) -> None:
-    verb.add_argument(
+def _add_change_options(command: Any) -> None:
+    command.add_argument(
         "--change",
         action="store_true",
         help="also transfer leadership to another node and back; with --spare, add and remove a "
         "member too",
     )
-    verb.add_argument(
+    command.add_argument(
         "--spare",
         metavar="ADDRESS",
         default="",
         help="a running node that isn't a member yet, which the test adds and then removes; "
         "include its port if it differs from the other nodes'. Requires --change",
     )
-    verb.add_argument(
+    command.add_argument(
         "--peer-port",
         type=int,
         metavar="PORT",
         default=PEER_PORT,
         help="the --spare node's Raft peer port, as in raft.peer_port (default: %(default)d)",
     )
-    verb.add_argument(
+    command.add_argument(
         "--patience",
         type=exact_seconds_of,
         metavar="SECONDS",
@@ -142,48 +145,54 @@ def _add_what_to_change(verb: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Check the cluster; return the exit code."""
+    """Check the cluster, and turn any error into a message and an exit code."""
     return ended("raft", options, _run)
 
 
 def _run(options: argparse.Namespace) -> int:
+    """Run the checks against the nodes, print the results, and return the exit code.
+
+    A server kind may bring its own checks. Otherwise, the standard read-only checks run, followed
+    by the leadership and membership changes if ``--change`` is set.
+    """
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.commands.doctor import put_checks
     from quorumshift.doctor.checks import CheckState
     from quorumshift.probe.nodes import read_nodes
     from quorumshift.probe.raft_check import RaftCheck
 
-    _refuse_misplaced(options)
+    _validate_options(options)
     nodes = read_nodes(options.nodes, options.spare)
     kind = registry.server_kind(options.dialect)
-    access, stopped = _access(options, nodes), threading.Event()
+    access, interrupted = _build_access(options, nodes), threading.Event()
     if not (groups := kind.own_raft_check(options, nodes, access)):
         raft, api = kind.raft_check(options, nodes, access)
         policy = Policy(settle_deadline_seconds=options.patience)
-        check = RaftCheck(raft, SystemClock(), policy, nodes.addresses, stopped.is_set, api)
+        check = RaftCheck(raft, SystemClock(), policy, nodes.addresses, interrupted.is_set, api)
         groups = [check.reads()]
         if options.change:
-            answer_with(lambda *_: stopped.set())  # the spare node must not stay in the cluster
+            # Signals only set a flag, so that the check can still remove the spare node.
+            answer_with(lambda *_: interrupted.set())
             groups.append(check.changes(nodes.spare))
     put_checks(options.output, groups)
-    if stopped.is_set():
+    if interrupted.is_set():
         return report_exit(
             "raft",
             "interrupted; the results above show which changes were reverted",
             ExitCode.INTERRUPTED,
         )
-    bad = any(group.state is CheckState.FAIL for group in groups)
-    return ExitCode.REFUSED if bad else FIT
+    has_failure = any(group.state is CheckState.FAIL for group in groups)
+    return ExitCode.REFUSED if has_failure else FIT
 
 
-def _kinds() -> dict[str, ServerKind]:
+def _list_checkable_kinds() -> dict[str, ServerKind]:
     """Return the server kinds that can be checked, the default first."""
     kinds = {name: registry.server_kind(name) for name in (registry.OWN_RAFT, *registry.SERVERS)}
     return {name: kind for name, kind in kinds.items() if kind.has_raft_check}
 
 
-def _refuse_misplaced(options: argparse.Namespace) -> None:
-    """Raise ``InvalidRequest`` for an option that has no meaning beside the others."""
+def _validate_options(options: argparse.Namespace) -> None:
+    """Raise ``InvalidRequest`` if an option is out of range, or needs another option or dialect."""
     from quorumshift.config.raft import Raft
 
     if options.spare and not options.change:
@@ -192,42 +201,51 @@ def _refuse_misplaced(options: argparse.Namespace) -> None:
         )
     if options.max_learners < 1:
         raise InvalidRequest("--max-learners must be at least 1")
-    mapped = [name for name, kind in _kinds().items() if kind.raft_check_reads_file]
-    if options.api and options.dialect not in mapped:
-        raise InvalidRequest(f"--api requires --dialect {' or '.join(mapped)}")
-    for key in ("without", "grpc", "max_learners"):  # each stands for the key of that name
-        owners = [one.name for one in _kinds().values() if f"raft.{key}" in one.own_keys.exclusive]
-        given = getattr(options, key)
-        if given and given != getattr(Raft(), key) and options.dialect not in owners:
+    file_dialects = [
+        name for name, kind in _list_checkable_kinds().items() if kind.raft_check_reads_file
+    ]
+    if options.api and options.dialect not in file_dialects:
+        raise InvalidRequest(f"--api requires --dialect {' or '.join(file_dialects)}")
+    # These options mirror [raft] keys that only some dialects accept. The default is always valid.
+    for key in ("without", "grpc", "max_learners"):
+        dialects = [
+            kind.name
+            for kind in _list_checkable_kinds().values()
+            if f"raft.{key}" in kind.own_keys.exclusive
+        ]
+        value = getattr(options, key)
+        if value and value != getattr(Raft(), key) and options.dialect not in dialects:
             raise InvalidRequest(
-                f"--{key.replace('_', '-')} requires --dialect {' or '.join(owners)}"
+                f"--{key.replace('_', '-')} requires --dialect {' or '.join(dialects)}"
             )
 
 
-def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
+def _build_access(options: argparse.Namespace, nodes: Nodes) -> Access:
     """Build the credentials and TLS settings for the nodes. Raises ``InvalidRequest``."""
     from quorumshift.adapters.access import Access, NodeCredentials, read_credentials
 
     file = options.secret_file
-    known = read_credentials(_secret(file), _refuse_secret) if file else NodeCredentials()
-    known = replace(known, token=known.token or os.environ.get(TOKEN, ""))
-    if not nodes.secure and (known.ca or known.certificate or options.tls_name):
-        # A password beside them would go out unencrypted.
+    credentials = (
+        read_credentials(_read_secret_file(file), _refuse_secret) if file else NodeCredentials()
+    )
+    credentials = replace(credentials, token=credentials.token or os.environ.get(TOKEN, ""))
+    if not nodes.secure and (credentials.ca or credentials.certificate or options.tls_name):
+        # The user expects TLS, but a password in the same file would be sent unencrypted.
         raise InvalidRequest("certificates and --tls-name require https:// URLs")
-    if known.certificate and sys.platform != "linux":
+    if credentials.certificate and sys.platform != "linux":
         _refuse_secret(
             "contains a private key, which can be loaded from memory only on Linux",
             "run this command on Linux",
         )
-    access = Access(lambda: known, tls=nodes.secure, name=options.tls_name or nodes.name)
+    access = Access(lambda: credentials, tls=nodes.secure, name=options.tls_name or nodes.name)
     try:
-        access.refresh()
+        access.refresh()  # load the credentials now, to report bad ones as a usage error
     except MissingResource as error:
         raise InvalidRequest(f"--secret-file: {error}") from None
     return access
 
 
-def _secret(file: Path) -> dict[str, Any]:
+def _read_secret_file(file: Path) -> dict[str, Any]:
     from quorumshift.files import BadFile, read_json
 
     try:
@@ -241,6 +259,6 @@ def _secret(file: Path) -> dict[str, Any]:
     return values
 
 
-def _refuse_secret(seen: str, advice: str) -> NoReturn:
+def _refuse_secret(problem: str, advice: str) -> NoReturn:
     """Refuse ``--secret-file`` without quoting its value, which may be the secret itself."""
-    raise InvalidRequest(f"--secret-file {seen}; {advice}") from None
+    raise InvalidRequest(f"--secret-file {problem}; {advice}") from None

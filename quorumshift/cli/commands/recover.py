@@ -1,4 +1,9 @@
-"""``quorumshift recover``: restores a lost quorum."""
+"""``quorumshift recover``: restores a lost quorum.
+
+A Lambda function plans and performs the recovery. Its plan identifies the method that the operator
+agrees to: the member to restart, the snapshot to restore, or a new, empty cluster. If the function
+has no method, the command prints instructions for a manual restore.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +24,12 @@ if TYPE_CHECKING:
     from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryPlan, SavedSnapshot
 
 DONE = 0
-"""The exit code if the cluster has a quorum, restored or not. Others: ``ExitCode``."""
-_LAST_RESORT = (
+"""The exit code if the quorum was restored or was never lost."""
+_LAST_RESORT_WARNING = (
     "Restore a snapshot only if the data is lost or corrupt. Data that survives on a node or "
     "volume is newer than any snapshot."
 )
-_LONGEST_SECONDS = 900
-"""The longest that a Lambda function may run."""
+_MAX_LAMBDA_SECONDS = 900
 
 
 def add_to(command: Any) -> None:
@@ -66,11 +70,17 @@ def add_to(command: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Recover; return the exit code."""
+    """Recover the cluster, and turn any error into a message and an exit code."""
     return explained("recover", options, lambda service: _run(service, options))
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
+    """Plan the recovery, confirm it, back up the surviving voter's data, and carry out the plan.
+    Return the exit code.
+
+    In observe-only mode or with static membership, quorumshift doesn't change the member list, so
+    this only prints instructions.
+    """
     from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.report.backups import cautions
 
@@ -82,7 +92,9 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             "Run `recover` without --snapshot to see whether one is available"
         )
     if service.settings.observe_only:
-        return _leave_to_operator(service, _observed_plan(service), snapshots or (), options)
+        return _show_manual_recovery(
+            service, _plan_manual_recovery(service), snapshots or (), options
+        )
     if service.configuration.membership == STATIC:
         if not snapshots:
             raise InvalidRequest(
@@ -90,31 +102,35 @@ def _run(service: Service, options: argparse.Namespace) -> int:
                 "change the member list when cluster.membership is static. Restart the lost "
                 "nodes with their original member IDs, or follow your server's recovery guide"
             )
-        return _leave_to_operator(service, _observed_plan(service), snapshots, options)
-    lambdas = service.account.client("lambda", _LONGEST_SECONDS)
-    function = RecoverFunction(lambdas, service.names, tell, options.snapshot)
-    found = function.plan()
-    if not found.plan.way:
-        return _leave_to_operator(service, found.plan, snapshots or (), options)
-    if options.snapshot not in ("", found.plan.way):
+        return _show_manual_recovery(service, _plan_manual_recovery(service), snapshots, options)
+    lambda_client = service.account.client("lambda", _MAX_LAMBDA_SECONDS)
+    function = RecoverFunction(lambda_client, service.names, tell, options.snapshot)
+    result = function.plan()
+    if not result.plan.way:  # an automatic recovery is unnecessary or impossible
+        return _show_manual_recovery(service, result.plan, snapshots or (), options)
+    if options.snapshot not in ("", result.plan.way):  # the plan doesn't restore that snapshot
         raise InvalidRequest(
             "cannot use --snapshot, because either a voter still has its data or the installed "
             "guard is too old. Omit --snapshot to see the recovery plan"
         )
-    if snapshots and (chosen := found.plan.snapshot) and chosen in snapshots:
-        costs = (*found.plan.costs, *cautions(chosen, snapshots))
-        found = replace(found, plan=replace(found.plan, costs=costs))
-    if (refused := _asked(service.names.root, found.plan, options)) is not None:
+    if snapshots and (chosen := result.plan.snapshot) and chosen in snapshots:
+        costs = (*result.plan.costs, *cautions(chosen, snapshots))
+        result = replace(result, plan=replace(result.plan, costs=costs))
+    if (refusal := _confirm_recovery(service.names.root, result.plan, options)) is not None:
         if options.output == "json":
-            _show(options, found)
-        return report_exit("recover", f"nothing was changed: {refused}", ExitCode.REFUSED)
-    if found.plan.can_be_saved and not options.no_snapshot:
-        _save(function, found.plan.address)
-    return _recover(function, found.plan, options)
+            _print_result(options, result)
+        return report_exit("recover", f"nothing was changed: {refusal}", ExitCode.REFUSED)
+    if result.plan.can_be_saved and not options.no_snapshot:
+        _save_snapshot(function, result.plan.address)
+    return _perform_recovery(function, result.plan, options)
 
 
-def _observed_plan(service: Service) -> RecoveryPlan:
-    """Say whether the guarded cluster has a quorum. The steps must show without the functions."""
+def _plan_manual_recovery(service: Service) -> RecoveryPlan:
+    """Build a plan that only says whether the cluster has a quorum or needs a manual recovery.
+
+    A failed observation doesn't raise, because the operator needs the restore steps even if the
+    Lambda functions are down.
+    """
     from quorumshift.domain.cluster.health import health_of
     from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 
@@ -129,13 +145,17 @@ def _observed_plan(service: Service) -> RecoveryPlan:
     return RecoveryPlan(RecoveryDecision.NOTHING, "The cluster has a quorum.")
 
 
-def _leave_to_operator(
+def _show_manual_recovery(
     service: Service,
     plan: RecoveryPlan,
     snapshots: Sequence[SavedSnapshot],
     options: argparse.Namespace,
 ) -> int:
-    """Show a plan that no function carries out, with the snapshot and the server's own steps."""
+    """Print a plan that quorumshift won't carry out itself, and return the exit code.
+
+    The output names the requested snapshot, or else the best one. It includes the server's restore
+    steps if the operator passed ``--snapshot`` or the cluster needs a manual recovery.
+    """
     from quorumshift.cli.backups import restore_steps
     from quorumshift.domain.recovery.quorum_recovery import (
         ManualRestore,
@@ -151,16 +171,16 @@ def _leave_to_operator(
         restore = ManualRestore(chosen, cautions(chosen, snapshots), ())
         if options.snapshot or plan.decision is RecoveryDecision.BY_HAND:
             steps = restore_steps(service, chosen)
-            restore = ManualRestore(chosen, (*restore.cautions, _LAST_RESORT), steps)
-    _show(options, Recovered(plan, by_hand=restore))
+            restore = ManualRestore(chosen, (*restore.cautions, _LAST_RESORT_WARNING), steps)
+    _print_result(options, Recovered(plan, by_hand=restore))
     return DONE if plan.decision is RecoveryDecision.NOTHING else ExitCode.REFUSED
 
 
-def _save(function: RecoverFunction, address: str) -> None:
+def _save_snapshot(function: RecoverFunction, address: str) -> None:
     tell(f"Saving a snapshot from {address}...")
     try:
         tell(f"Snapshot saved: {function.save(address)}")
-    except ObservationFailed:  # a line of its own: a long error is cut off
+    except ObservationFailed:  # print the advice separately, because a long error is truncated
         tell(
             f"Could not save a snapshot from {address}, so nothing was changed. To recover "
             "without one, add --no-snapshot."
@@ -168,74 +188,80 @@ def _save(function: RecoverFunction, address: str) -> None:
         raise
 
 
-def _recover(function: RecoverFunction, plan: RecoveryPlan, options: argparse.Namespace) -> int:
-    long = "up to 15 minutes" if plan.snapshot else "about a minute"
-    who = plan.address or "the service"
+def _perform_recovery(
+    function: RecoverFunction, plan: RecoveryPlan, options: argparse.Namespace
+) -> int:
+    """Have the Lambda function carry out the plan, print the result, and return the exit code."""
+    duration = "up to 15 minutes" if plan.snapshot else "about a minute"
+    target = plan.address or "the service"
     tell(
-        f"Rechecking the cluster twice, then restarting {who} as a new cluster. This takes {long}."
+        f"Rechecking the cluster twice, then restarting {target} as a new cluster. This takes {duration}."
     )
     try:
-        found = function.recover(plan.way)
+        result = function.recover(plan.way)
     except (ObservationFailed, KeyboardInterrupt):  # a running Lambda function cannot be stopped
         tell(
-            f"The recovery Lambda function keeps running after this command exits, so {who} may "
+            f"The recovery Lambda function keeps running after this command exits, so {target} may "
             "have started a new cluster or may still do so. Do not stop "
             f"{'that' if plan.address else 'any'} task. Run `quorumshift recover` to check the "
             "current state."
         )
         raise
-    _show(options, found)
-    return DONE if found.done else ExitCode.REFUSED
+    _print_result(options, result)
+    return DONE if result.done else ExitCode.REFUSED
 
 
-def _asked(name: str, plan: RecoveryPlan, options: argparse.Namespace) -> str | None:
-    """Show the plan and ask twice. Returns why nothing may be done, or ``None`` if it was
-    confirmed."""
+def _confirm_recovery(
+    service_name: str, plan: RecoveryPlan, options: argparse.Namespace
+) -> str | None:
+    """Show the plan and ask for confirmation twice, unless ``--confirm`` was passed. Return
+    ``None`` if the recovery is confirmed, or else the reason why it isn't."""
     from quorumshift.report.pages import recovery_page
 
     tell(recovery_page(plan))
     if options.confirm is not None:
         return (
             None
-            if options.confirm == name
-            else f"--confirm must match the service name {name}, not {options.confirm}"
+            if options.confirm == service_name
+            else f"--confirm must match the service name {service_name}, not {options.confirm}"
         )
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        return f"cannot ask for confirmation without a terminal; add --confirm {name}"
-    how = "from the snapshot" if plan.snapshot else "as a single-node cluster"
-    what = f"{plan.address} {how}" if plan.address else "a new, empty cluster"
-    if not confirmed(f"Start {what}? [y/N] "):
+        return f"cannot ask for confirmation without a terminal; add --confirm {service_name}"
+    method = "from the snapshot" if plan.snapshot else "as a single-node cluster"
+    target = f"{plan.address} {method}" if plan.address else "a new, empty cluster"
+    if not confirmed(f"Start {target}? [y/N] "):
         return "cancelled at the prompt"
     tell("This cannot be undone. Type the service name to continue:")
     return (
         None
-        if sys.stdin.readline().strip() == name
-        else f"the name you typed does not match {name}"
+        if sys.stdin.readline().strip() == service_name
+        else f"the name you typed does not match {service_name}"
     )
 
 
-def _show(options: argparse.Namespace, found: Recovered) -> None:
+def _print_result(options: argparse.Namespace, result: Recovered) -> None:
     from quorumshift.domain.serialization import to_json
 
-    put(options.output, to_json(found), lambda: _page(found))
+    put(options.output, to_json(result), lambda: _format_result(result))
 
 
-def _page(found: Recovered) -> str:
+def _format_result(result: Recovered) -> str:
+    """Describe the recovered cluster, or else the plan and any manual restore instructions."""
     from quorumshift.report.backups import restore_page
     from quorumshift.report.pages import recovery_page
 
-    if found.by_hand:
-        return f"{recovery_page(found.plan)}\n\n{restore_page(found.by_hand)}"
-    if not found.done:
-        return recovery_page(found.plan)
-    if not found.plan.address:
+    if result.by_hand:
+        return f"{recovery_page(result.plan)}\n\n{restore_page(result.by_hand)}"
+    if not result.done:
+        return recovery_page(result.plan)
+    if not result.plan.address:
         return (
             "A new, empty cluster is running and accepting writes. Do not deploy until "
             "`quorumshift verify` reports that the cluster is healthy."
         )
     return (
-        f"{found.plan.address} is now the leader of a single-node cluster that accepts writes. "
-        f"The other tasks will join one at a time. {found.next} Run `quorumshift plan` to check "
+        f"{result.plan.address} is now the leader of a single-node cluster that accepts writes. "
+        f"The other tasks will join one at a time. {result.next} Run `quorumshift plan` to check "
         "their progress. Do not deploy until `quorumshift verify` reports that the cluster is "
         "healthy."
     )

@@ -1,4 +1,4 @@
-"""``quorumshift resume``: goes on after a hold, a pause or an unlock."""
+"""``quorumshift resume``: continues a held or paused rolling deployment, or ends an unlock."""
 
 from __future__ import annotations
 
@@ -84,125 +84,153 @@ def add_to(command: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Resume; return the exit code."""
+    """Run ``resume``, and turn any error into a message and an exit code."""
     return explained(COMMAND, options, lambda service: _run(service, options))
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
+    """Do the first of these that applies, and return the exit code.
+
+    1. End an unlock or a pause, unless ``--skip`` or ``--accept-cluster`` was passed.
+    2. Accept a rebuilt cluster, with ``--accept-cluster``.
+    3. Skip a rule in a deployment that isn't held, with ``--skip``.
+    4. Continue the held deployment, by starting a new execution that follows it.
+    """
     from quorumshift.cli.preview import checked, ringing
 
-    nodes, usual = service.node_by_node, service.configuration.deployment
-    if nodes is None:
+    rolling, deployment_config = service.node_by_node, service.configuration.deployment
+    if rolling is None:
         raise InvalidRequest(
             "this command applies only to rolling deployments, and this service uses blue/green. "
             "If a deployment is waiting for approval, run `quorumshift approve`"
         )
-    guard = overruler(service)
+    overrides = overruler(service)
     if not (options.skip or options.accept_cluster) and (
-        done := _give_back(service, guard, options)
+        message := _end_unlock_or_pause(service, overrides, options)
     ):
-        return _done(service, options, done)
+        return _report_success(service, options, message)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise InvalidRequest(
             "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
         )
     if options.accept_cluster:
-        return _accept(service, nodes, options)
+        return _accept_cluster(service, rolling, options)
     initiator = options.initiator if options.initiator is not None else somebody()
     request: dict[str, Any] = {"initiator": initiator}
     if options.override_freeze is not None:
         request["overrideFreeze"] = options.override_freeze
-    checked(request, usual)
-    if (hold := nodes.hold()) is None and options.skip:
-        return _skip(service, guard, Rule(options.skip), options)
+    checked(request, deployment_config)  # raises if the request is invalid
+    if (hold := rolling.hold()) is None and options.skip:
+        return _skip_rule(service, overrides, Rule(options.skip), options)
     if hold is None:
         return _refuse("no deployment is held. Run `quorumshift status` to see the current state")
     if hold.twins:
         return _refuse(f"{hold.twins}. Next: {hold.ways}")
-    frozen = why_frozen(usual.freezes, usual.freeze_time_zone, time.time())
-    if frozen and not options.override_freeze:
-        return _refuse(f"{frozen}; to continue anyway, add --override-freeze WHY")
-    tell(f"Deployment {hold.deployment} is held: {hold.cause}. {nodes.serving()[1]}.")
-    if not hold.frozen and (alarms := [one.name for one in ringing(service)]):
+    freeze_reason = why_frozen(
+        deployment_config.freezes, deployment_config.freeze_time_zone, time.time()
+    )
+    if freeze_reason and not options.override_freeze:
+        return _refuse(f"{freeze_reason}; to continue anyway, add --override-freeze WHY")
+    tell(f"Deployment {hold.deployment} is held: {hold.cause}. {rolling.serving()[1]}.")
+    # If only a freeze held the deployment, firing alarms aren't ignored.
+    if not hold.frozen and (alarms := [alarm.name for alarm in ringing(service)]):
         tell(f"These alarms are already firing and will be ignored: {', '.join(alarms)}.")
     if options.skip:
-        tell(_risk_of(Rule(options.skip)))
+        tell(_describe_skip_risk(Rule(options.skip)))
     if not options.yes and not confirmed("Replace the remaining nodes anyway? [y/N] "):
         return _refuse("cancelled at the prompt")
-    if nodes.hold() != hold or ((last := service.executions.latest()) and last.running):
+    if rolling.hold() != hold or ((execution := service.executions.latest()) and execution.running):
         return _refuse(
             "someone else has already acted on the held deployment. Follow it with "
             "`quorumshift watch`"
         )
-    if options.skip and (record := guard.unfinished()):
-        guard.skip(record, Rule(options.skip))
-        _log(service, options, f"skip {options.skip}", record.id)
+    if options.skip and (record := overrides.unfinished()):
+        overrides.skip(record, Rule(options.skip))
+        _log_override(service, options, f"skip {options.skip}", record.id)
     description = f"resumes {hold.deployment}{options.reason and f': {options.reason}'}"
     request |= {"follow": True, "description": first_line(description)}
     request["irreversible"] = hold.irreversible
     return launch(COMMAND, service, default_name(datetime.now(UTC), initiator), request, options)
 
 
-def _log(service: Service, options: argparse.Namespace, how: str, about: str = "") -> None:
-    """Record who has overruled the guard, and why."""
-    by = first_line(options.initiator or somebody())
-    service.views.log_overruling(how, about, by, first_line(options.reason))
+def _log_override(
+    service: Service, options: argparse.Namespace, action: str, subject: str = ""
+) -> None:
+    """Log who overrode the guard, and why. ``subject`` is the affected deployment or nodes."""
+    initiator = first_line(options.initiator or somebody())
+    service.views.log_overruling(action, subject, initiator, first_line(options.reason))
 
 
-def _give_back(service: Service, guard: Overruler, options: argparse.Namespace) -> str:
-    """End an unlock, or else a pause, and say so; empty: there is neither. Both make the cluster no
-    less safe than it was, so nobody is asked."""
-    if unlock := guard.deployments.unlock_now():
-        guard.relock(unlock)
-        _log(service, options, "end unlock", unlock.nodes)
+def _end_unlock_or_pause(
+    service: Service, overrides: Overruler, options: argparse.Namespace
+) -> str:
+    """End an unlock, or else a pause. Return a message, or an empty string if there was neither.
+
+    Neither action makes the cluster less safe, so there is no confirmation prompt.
+    """
+    if unlock := overrides.deployments.unlock_now():
+        overrides.relock(unlock)
+        _log_override(service, options, "end unlock", unlock.nodes)
         return (
             f"The guard is protecting {unlock.nodes} again. Check the locks with "
             "`quorumshift status`."
         )
-    if (record := guard.unfinished()) and record.paused and guard.pause(record, ""):
-        _log(service, options, "resume", record.id)
+    # The record stores who paused the deployment, so an empty string clears the pause.
+    if (record := overrides.unfinished()) and record.paused and overrides.pause(record, ""):
+        _log_override(service, options, "resume", record.id)
         return f"Deployment {record.id} resumed. Follow it with `quorumshift watch`."
     return ""
 
 
-def _skip(service: Service, guard: Overruler, rule: Rule, options: argparse.Namespace) -> int:
-    if not (record := guard.unfinished()):
+def _skip_rule(
+    service: Service, overrides: Overruler, rule: Rule, options: argparse.Namespace
+) -> int:
+    """Show the risk, ask for confirmation, and skip ``rule`` for the deployment in progress."""
+    if not (record := overrides.unfinished()):
         return _refuse("no deployment is in progress. Run `quorumshift status` to see the last one")
-    tell(_risk_of(rule))
+    tell(_describe_skip_risk(rule))
     if not options.yes and not confirmed(f"Skip this rule for deployment {record.id}? [y/N] "):
         return _refuse("cancelled at the prompt")
-    guard.skip(record, rule)
-    _log(service, options, f"skip {rule}", record.id)
+    overrides.skip(record, rule)
+    _log_override(service, options, f"skip {rule}", record.id)
     text = f"Deployment {record.id} will skip the {rule} rule. Follow it with `quorumshift watch`."
-    return _done(service, options, text)
+    return _report_success(service, options, text)
 
 
-def _done(service: Service, options: argparse.Namespace, text: str) -> int:
-    """Its JSON is the record of an execution, so there is none if none runs."""
+def _report_success(service: Service, options: argparse.Namespace, text: str) -> int:
+    """Print ``text``, and return the exit code for success.
+
+    This command's JSON output describes an execution, so there is none unless one is running.
+    """
     tell(text)
-    if options.output == "json" and (last := service.executions.latest()) and last.running:
-        conclude(service, last, options.output)
+    if (
+        options.output == "json"
+        and (execution := service.executions.latest())
+        and execution.running
+    ):
+        conclude(service, execution, options.output)
     return ExitCode.OK
 
 
-def _risk_of(rule: Rule) -> str:
+def _describe_skip_risk(rule: Rule) -> str:
     return f"If you skip the {rule} rule, {RISKS_OF_SKIPPING[rule]}."
 
 
-def _accept(service: Service, nodes: NodeByNode, options: argparse.Namespace) -> int:
+def _accept_cluster(service: Service, rolling: NodeByNode, options: argparse.Namespace) -> int:
+    """After confirmation, make the guard protect a rebuilt cluster instead of the original."""
     tell(
         "Check that the running cluster has your data. If you accept an empty or separate "
         "cluster, a deployment will lose the original data."
     )
     if not options.yes and not confirmed("Accept this cluster? [y/N] "):
         return _refuse("cancelled at the prompt")
-    nodes.accept_cluster()
-    _log(service, options, "accept cluster")
+    rolling.accept_cluster()
+    _log_override(service, options, "accept cluster")
     tell(
         "The guard will protect the next healthy cluster that responds. Check `quorumshift status`."
     )
     return ExitCode.OK
 
 
-def _refuse(why: str) -> int:
-    return report_exit(COMMAND, f"nothing was started: {why}", ExitCode.REFUSED)
+def _refuse(reason: str) -> int:
+    return report_exit(COMMAND, f"nothing was started: {reason}", ExitCode.REFUSED)

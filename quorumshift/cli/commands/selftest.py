@@ -96,18 +96,24 @@ def add_to(command: Any) -> None:
 
 
 def _run(options: argparse.Namespace) -> int:
+    """Check the options, and run a self-test or clean up earlier ones. Return the exit code."""
     from quorumshift.adapters.aws.account import Account, readable_errors
 
-    has_probes = options.engine and registry.engine(options.engine).safety_probes
-    names = RunNames.new(quick=options.quick, engine=options.engine if has_probes else "")
+    is_blue_green = options.engine and registry.engine(options.engine).safety_probes
+    names = RunNames.new(quick=options.quick, engine=options.engine if is_blue_green else "")
     _check_usage(options, names)
-    heed()
+    heed()  # signals now raise KeyboardInterrupt, so that the test's resources are deleted
     account = Account(names.guard, options.region, options.profile)
     with readable_errors(names.guard):
-        return _clean(account, options) if options.clean else _test(account, names, options)
+        return (
+            _remove_test_resources(account, options)
+            if options.clean
+            else _confirm_and_test(account, names, options)
+        )
 
 
 def _check_usage(options: argparse.Namespace, names: RunNames) -> None:
+    """Raise ``InvalidRequest`` if the options are invalid, or the CDK or a terminal is missing."""
     if isinstance(options.clean, str) and not PATTERN.fullmatch(options.clean):
         raise InvalidRequest(
             f"--clean: {options.clean!r} is not a self-test's name, such as {PREFIX}bcdfghjk; omit "
@@ -123,7 +129,9 @@ def _check_usage(options: argparse.Namespace, names: RunNames) -> None:
         raise InvalidRequest("can't ask for confirmation without a terminal; add --yes to skip it")
 
 
-def _test(account: Account, names: RunNames, options: argparse.Namespace) -> int:
+def _confirm_and_test(account: Account, names: RunNames, options: argparse.Namespace) -> int:
+    """Describe the test, ask for confirmation, run it, and save its report. Return the exit
+    code."""
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.domain.request.images import as_pulled
     from quorumshift.probe.sandbox.infrastructure import IMAGE
@@ -132,40 +140,47 @@ def _test(account: Account, names: RunNames, options: argparse.Namespace) -> int
     from quorumshift.selftest.removal import Remover
     from quorumshift.selftest.run import Selftest
 
-    file = options.report or Path(f"{names.root}.md")
-    if file.is_dir() or not os.access(file if file.exists() else file.parent, os.W_OK):
-        raise InvalidRequest(f"can't write the report to {file}; choose another path with --report")
+    report_file = options.report or Path(f"{names.root}.md")
+    if report_file.is_dir() or not os.access(
+        report_file if report_file.exists() else report_file.parent, os.W_OK
+    ):
+        raise InvalidRequest(
+            f"can't write the report to {report_file}; choose another path with --report"
+        )
     image = options.image or IMAGE
-    as_pulled(image)  # refuses what is no image
+    as_pulled(image)  # raises if this isn't a valid image URI
     subnets = re.findall(r"[^,\s]+", ",".join(options.subnet or ()))
     network = choose_network(account.client("ec2"), subnets, load_balancer=bool(names.engine))
-    clean = _clean_command(names, options)
+    clean_command = _format_clean_command(names, options)
     tell(f"account {account.id} in {account.region}")
-    tell(report.announcement(names, network, image, clean))
+    tell(report.announcement(names, network, image, clean_command))
     if not (options.yes or confirmed("Run the test? [y/N] ")):
         return report_exit(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
 
-    clock, progress = SystemClock(), _progress()
-    profile = ["--profile", options.profile] if options.profile else []
-    in_account = ["--region", account.region, *profile]
+    clock, progress = SystemClock(), _build_progress_printer()
+    profile_args = ["--profile", options.profile] if options.profile else []
+    account_args = ["--region", account.region, *profile_args]
     result = Selftest(
         account=account,
-        remover=Remover(account, names, clean, clock, progress),
+        remover=Remover(account, names, clean_command, clock, progress),
         network=network,
         image=image,
-        run_command=lambda words, on_failure: run_nested([*words, *in_account], on_failure),
+        run_command=lambda args, on_failure: run_nested([*args, *account_args], on_failure),
         policy_command=f"{command_line('policy', options)} {COMMAND}",
         clock=clock,
         tell=progress,
     ).run(debug=options.debug)
-    where = _write_report(result, file, options)
+    report_note = _write_report(result, report_file, options)
     put(options.output, to_json(result), lambda: report.as_text(result))
-    tell(where)
-    return _exit_code(result)
+    tell(report_note)
+    return _choose_exit_code(result)
 
 
 def _write_report(result: SelftestResult, file: Path, options: argparse.Namespace) -> str:
-    """Write the report, and return a sentence about it. A full disk must not hide the verdict."""
+    """Write the redacted report, and return a message that says where it is.
+
+    If writing fails, the message contains the report, so that a full disk can't hide the verdict.
+    """
     from quorumshift.selftest.redaction import redacted
     from quorumshift.selftest.report import as_markdown
 
@@ -177,55 +192,68 @@ def _write_report(result: SelftestResult, file: Path, options: argparse.Namespac
     return f"Saved the report to {file}, with account details redacted. Nothing was uploaded."
 
 
-def _exit_code(result: SelftestResult) -> ExitCode:
+def _choose_exit_code(result: SelftestResult) -> ExitCode:
+    """Return the test's exit code. A failed test (``LOST``) takes precedence over an interruption,
+    and a test that passed is a success only if it left no resources behind."""
     from quorumshift.selftest.result import SelftestVerdict
 
     if result.verdict is SelftestVerdict.DOES_NOT_HOLD:
         return ExitCode.LOST
     if result.interrupted:
         return ExitCode.INTERRUPTED
-    holds = result.verdict is SelftestVerdict.HOLDS
-    return ExitCode.OK if holds and not result.left else ExitCode.BROKEN
+    passed = result.verdict is SelftestVerdict.HOLDS
+    return ExitCode.OK if passed and not result.left else ExitCode.BROKEN
 
 
-def _clean(account: Account, options: argparse.Namespace) -> int:
+def _remove_test_resources(account: Account, options: argparse.Namespace) -> int:
+    """After confirmation, delete the resources of earlier self-tests, and return the exit code.
+
+    ``options.clean`` is one test's name, or ``True`` for every test in the region.
+    """
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.selftest.removal import Remover, find_runs
     from quorumshift.selftest.report import left_as_text
     from quorumshift.selftest.result import SelftestCleaning
 
     runs = [run for run in find_runs(account.client("ecs")) if options.clean in (True, run.root)]
-    found = tuple(run.root for run in runs)
+    run_names = tuple(run.root for run in runs)
     text = f"There is nothing to remove in {account.region}."
     if runs:
-        tell(f"Self-tests in account {account.id}, {account.region}: {and_list(found)}")
+        tell(f"Self-tests in account {account.id}, {account.region}: {and_list(run_names)}")
         if not (options.yes or confirmed("Remove them, even if they are still running? [y/N] ")):
             return report_exit(COMMAND, "cancelled; nothing was removed", ExitCode.REFUSED)
-        text = f"Removed {and_list(found)}."
-    left: tuple[LeftoverResource, ...] = ()
+        text = f"Removed {and_list(run_names)}."
+    leftovers: tuple[LeftoverResource, ...] = ()
     for run in runs:
-        remover = Remover(account, run, _clean_command(run, options), SystemClock(), _progress())
-        remover.expect_all()
-        left += remover.remove()
+        remover = Remover(
+            account,
+            run,
+            _format_clean_command(run, options),
+            SystemClock(),
+            _build_progress_printer(),
+        )
+        remover.expect_all()  # look for everything that the test could have created
+        leftovers += remover.remove()
         if remover.interrupted:
-            tell(left_as_text(left))
+            tell(left_as_text(leftovers))
             return ExitCode.INTERRUPTED
-    document = to_json(SelftestCleaning(found, left))
-    put(options.output, document, lambda: left_as_text(left) if left else text)
-    return ExitCode.BROKEN if left else ExitCode.OK
+    document = to_json(SelftestCleaning(run_names, leftovers))
+    put(options.output, document, lambda: left_as_text(leftovers) if leftovers else text)
+    return ExitCode.BROKEN if leftovers else ExitCode.OK
 
 
-def _clean_command(names: RunNames, options: argparse.Namespace) -> str:
+def _format_clean_command(names: RunNames, options: argparse.Namespace) -> str:
+    """Return the command line that deletes this test's resources."""
     return f"{command_line(COMMAND, options)} --clean {names.root}{' --yes' if options.yes else ''}"
 
 
-def _progress() -> Callable[[str], None]:
-    """Return a function that prints a line with the minutes and seconds since now."""
-    began = time.monotonic()
+def _build_progress_printer() -> Callable[[str], None]:
+    """Return a function that prints a line, prefixed with the time elapsed since this call."""
+    started_at = time.monotonic()
 
     def show(text: str) -> None:
-        minutes, seconds = divmod(int(time.monotonic() - began), 60)
-        with contextlib.suppress(OSError):  # the removal must outlast a closed terminal
+        minutes, seconds = divmod(int(time.monotonic() - started_at), 60)
+        with contextlib.suppress(OSError):  # the cleanup must continue if the terminal closes
             tell(log_line(f"{minutes:>2}:{seconds:02}  ", text, sys.stderr))
 
     return show

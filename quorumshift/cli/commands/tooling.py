@@ -22,33 +22,40 @@ def add_schema(command: Any) -> None:
         "command doesn't call AWS."
     )
     command.epilog = "exit codes: 0 success; 2 bad usage."
-    known = (*DOCUMENTS, REHEARSE)
+    command_names = (*DOCUMENTS, REHEARSE)
     command.add_argument(
         "of",
-        choices=known,
+        choices=command_names,
         metavar="COMMAND",
-        help=f"the command whose schema to print: {', '.join(known)}",
+        help=f"the command whose schema to print: {', '.join(command_names)}",
     )
-    command.set_defaults(run=_schema)
+    command.set_defaults(run=_print_schema)
 
 
-def _schema(options: argparse.Namespace) -> int:
+def _print_schema(options: argparse.Namespace) -> int:
+    """Print the JSON Schema of a command's output, and return the exit code.
+
+    Only ``rehearse`` can lack a schema, because it comes from an optional package.
+    """
     from quorumshift.cli.installation import why_no_rehearsals
 
-    document = DOCUMENTS.get(options.of) or document_of_another(options.of)
-    if document is None:
+    output_type = DOCUMENTS.get(options.of) or document_of_another(options.of)
+    if output_type is None:
         return report_exit("schema", why_no_rehearsals(), ExitCode.USAGE)
-    put_out(as_json(schema(options.of, document)))
+    put_out(as_json(schema(options.of, output_type)))
     return ExitCode.OK
 
 
 def document_of_another(command: str) -> Any:
-    """The type of what a command of another distribution prints, as its parser names it. ``None``:
-    it is not installed."""
+    """Return the type of the JSON output of a command from another package, such as ``rehearse``,
+    or ``None`` if that package isn't installed.
+
+    Such a command sets its parser's ``document`` default to a function that returns the type.
+    """
     from quorumshift.cli.main import parser
 
-    added = vars(parser(command).parse_args([command])).get("document")
-    return added() if added else None
+    get_output_type = vars(parser(command).parse_args([command])).get("document")
+    return get_output_type() if get_output_type else None
 
 
 def add_complete(command: Any) -> None:
@@ -61,26 +68,29 @@ def add_complete(command: Any) -> None:
     command.add_argument(
         "shell", choices=("bash", "zsh", "tcsh"), help="the shell to generate the script for"
     )
-    command.set_defaults(run=_complete)
+    command.set_defaults(run=_print_completion_script)
 
 
-def _complete(options: argparse.Namespace) -> int:
+def _print_completion_script(options: argparse.Namespace) -> int:
+    """Print the shell's completion script, in which path options complete to file names."""
     import shtab
 
     from quorumshift.cli.main import parser
 
-    every = parser()
-    for action in _actions(every):
+    full_parser = parser()
+    for action in _actions(full_parser):
         if action.type is Path:
             vars(action)["complete"] = shtab.FILE
-    put_out(shtab.complete(every, options.shell))
+    put_out(shtab.complete(full_parser, options.shell))
     return ExitCode.OK
 
 
 def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
     """List the actions of a parser and of its subcommands."""
-    found = list(parser._actions)
+    actions = list(parser._actions)
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
-            found += [one for command in action.choices.values() for one in _actions(command)]
-    return found
+            actions += [
+                subaction for command in action.choices.values() for subaction in _actions(command)
+            ]
+    return actions

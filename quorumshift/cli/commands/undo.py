@@ -29,9 +29,9 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import NodeByNode
     from quorumshift.usecases.stopping import StopResult
 
-_FOLLOWED_SECONDS = 660
-"""An event starts an execution for a rolling deployment in seconds, and the periodic reconciler
-within ten minutes."""
+_EXECUTION_START_TIMEOUT_SECONDS = 660
+"""How long to wait for a rollback's execution. An event normally starts it in seconds, and
+otherwise the periodic reconciler does within ten minutes."""
 
 
 def add_stop(command: Any) -> None:
@@ -68,76 +68,94 @@ def add_stop(command: Any) -> None:
 
 
 def _stop(service: Service, options: argparse.Namespace) -> int:
+    """Stop the selected execution's deployment, follow the rollback unless ``--no-wait`` was
+    passed, and return the exit code.
+
+    A rolling deployment can outlive its execution, for example when it's held. The guard then
+    starts a new execution for the rollback, whose success is reported as ``ROLLED_BACK``.
+    """
     from quorumshift.domain.serialization import to_json
     from quorumshift.usecases.stopping import StopEffect
 
-    latest, nodes = service.execution(options.execution), service.node_by_node
-    execution = latest
-    if nodes and not latest.running and (hold := nodes.hold()) and options.execution == "latest":
-        execution = nodes.execution_of(hold) or latest  # later ones were refused
-    stopping = service.stopping(tell, options.initiator, options.reason)
-    done = _with_what_goes_on(service, stopping.stop(execution))
+    selected, rolling = service.execution(options.execution), service.node_by_node
+    execution = selected
+    if (
+        rolling
+        and not selected.running
+        and (hold := rolling.hold())
+        and options.execution == "latest"
+    ):
+        # Stop the held deployment. Any executions after its own were refused.
+        execution = rolling.execution_of(hold) or selected
+    stopper = service.stopping(tell, options.initiator, options.reason)
+    result = _warn_if_still_deploying(service, stopper.stop(execution))
     execution = service.executions.describe(execution.id)
-    stopped = done.effect is StopEffect.STOPPED_DEPLOYMENT
-    if options.wait and nodes and stopped and not execution.running:
-        tell(done.text)
-        if successor := _successor(service, nodes, execution):
-            code = follow("stop", service, successor, options)
-            return ExitCode.ROLLED_BACK if code == ExitCode.DEPLOYED else code
-        if nodes.is_deploying():
-            why = (
+    stopped_deployment = result.effect is StopEffect.STOPPED_DEPLOYMENT
+    if options.wait and rolling and stopped_deployment and not execution.running:
+        tell(result.text)
+        if successor := _wait_for_rollback_execution(service, rolling, execution):
+            exit_code = follow("stop", service, successor, options)
+            return ExitCode.ROLLED_BACK if exit_code == ExitCode.DEPLOYED else exit_code
+        if rolling.is_deploying():
+            reason = (
                 "the rollback is blocked, because no Step Functions execution has started for "
                 "it. Run `quorumshift doctor`"
             )
-            return report_exit("stop", why, ExitCode.BROKEN)
-        done = replace(done, text=f"deployment {done.deployment} was rolled back")
-        put(options.output, {"execution": execution.name, **to_json(done)}, lambda: done.text)
+            return report_exit("stop", reason, ExitCode.BROKEN)
+        result = replace(result, text=f"deployment {result.deployment} was rolled back")
+        put(options.output, {"execution": execution.name, **to_json(result)}, lambda: result.text)
         return ExitCode.ROLLED_BACK
     if options.wait and execution.running:
-        tell(done.text)
+        tell(result.text)
         return follow("stop", service, execution, options, from_now=True)
-    put(options.output, {"execution": execution.name, **to_json(done)}, lambda: done.text)
+    put(options.output, {"execution": execution.name, **to_json(result)}, lambda: result.text)
     return ExitCode.OK
 
 
-def _successor(service: Service, nodes: NodeByNode, ended: Execution) -> Execution | None:
-    """Wait for the execution that follows the rollback of a deployment whose own has ended."""
-    deadline = time.monotonic() + _FOLLOWED_SECONDS
+def _wait_for_rollback_execution(
+    service: Service, rolling: NodeByNode, ended: Execution
+) -> Execution | None:
+    """Wait for a new execution to track the rollback, after the deployment's own has ``ended``.
+
+    Returns ``None`` if the rollback finishes first, or if no execution starts in time.
+    """
+    deadline = time.monotonic() + _EXECUTION_START_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
-        deploying = nodes.is_deploying() or service.deployments.active()
-        last = service.executions.latest()
-        if last and last.id != ended.id and last.running:
-            return last
+        deploying = rolling.is_deploying() or service.deployments.active()
+        latest = service.executions.latest()
+        if latest and latest.id != ended.id and latest.running:
+            return latest
         if not deploying:
             break
         time.sleep(PAUSE_SECONDS)
     return None
 
 
-def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
-    """Add a warning if nothing was stopped while another deployment is running."""
+def _warn_if_still_deploying(service: Service, result: StopResult) -> StopResult:
+    """Add a warning to ``result`` if no deployment was stopped, but another one is in progress or
+    held. A rollback doesn't count, and neither does a deployment that the execution preempted."""
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.usecases.stopping import StopEffect
 
-    if done.effect is StopEffect.STOPPED_DEPLOYMENT:
-        return done
+    if result.effect is StopEffect.STOPPED_DEPLOYMENT:
+        return result
     try:
         with readable_errors(service.names):
-            other = service.deployments.active()
-            if other in (None, done.deployment, done.replaces):
-                return done
-            if service.deployments.describe(other).undoes:
-                return done
+            active_id = service.deployments.active()
+            if active_id in (None, result.deployment, result.replaces):
+                return result
+            if service.deployments.describe(active_id).undoes:
+                return result
     except ObservationFailed as error:  # what was done must still be reported
-        text = f"{done.text}. Could not check whether another deployment is in progress: {error}"
-        return replace(done, text=text)
+        text = f"{result.text}. Could not check whether another deployment is in progress: {error}"
+        return replace(result, text=text)
     if hold := service.views.hold():
-        return replace(done, text=f"{done.text}. However, {hold.sentence}")
+        return replace(result, text=f"{result.text}. However, {hold.sentence}")
     text = (
-        f"{done.text}. Deployment {other} is still in progress. To stop it, pass its execution "
+        f"{result.text}. Deployment {active_id} is still in progress. To stop it, pass its execution "
         "name from `quorumshift history`, or use the AWS console if it has no execution"
     )
-    return replace(done, text=text)
+    return replace(result, text=text)
 
 
 def add_rollback(command: Any) -> None:
@@ -176,51 +194,61 @@ def add_rollback(command: Any) -> None:
     )
     add_approval(command, "--no-approval")
     add_start_options(command, goes_back=True)
-    command.set_defaults(run=_rollback)
+    command.set_defaults(run=_run_rollback)
 
 
-def _rollback(options: argparse.Namespace) -> int:
+def _run_rollback(options: argparse.Namespace) -> int:
+    """Deploy an earlier revision, and return the exit code. A rollback overrides any freeze."""
     if options.description is None:
         options.description = f"rollback to {options.to or 'what served before'}"
     if options.override_freeze is None:
         options.override_freeze = FOR_ROLLBACK
-    return start("rollback", options, lambda service, known: _request(options, service, known))
+    return start(
+        "rollback", options, lambda service, existing: _request(options, service, existing)
+    )
 
 
 def _request(
-    options: argparse.Namespace, service: Service, known: Execution | None
+    options: argparse.Namespace, service: Service, existing: Execution | None
 ) -> dict[str, Any]:
-    """Build the request. An alarm that fires now may be the reason for the rollback, and would stop
-    it, so alarms are then ignored. ``known``: an earlier execution of the same name."""
+    """Build the rollback's part of the execution input. Keys that are ``None`` aren't sent.
+
+    If an alarm is firing, all alarms are ignored: it may be the reason for the rollback, and would
+    stop it. ``existing`` is an execution with the same name. Its choices are reused, so that
+    repeating the command builds the same request.
+    """
     from quorumshift.cli.preview import ringing
 
-    if options.now and (why := service.engine.refusals.get("--now")):
-        raise InvalidRequest(f"--now: {why}; remove this option")
+    if options.now and (reason := service.engine.refusals.get("--now")):
+        raise InvalidRequest(f"--now: {reason}; remove this option")
     if options.no_bake and not service.node_by_node:
         raise InvalidRequest(
             "--no-bake applies only to rolling deployments; for blue/green, use --now"
         )
-    target = {
-        **_target(options.to, service, known),
+    request = {
+        **_target(options.to, service, existing),
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
         "skipBake": options.no_bake or None,
         "asServed": service.views.rolls_back_as_served,
     }
     if service.configuration.check_functions(pre_deploy=True):
-        target["asServed"] = True  # identifies a rollback, which skips the pre-deploy steps
+        request["asServed"] = True  # identifies a rollback, which skips the pre-deploy steps
     if options.now:
-        target["deploymentConfig"] = service.blue_green.all_at_once
-    if known is not None:
-        return target | {key: known.request.get(key) for key in ("ignoreAlarms", "asServed")}
-    return {**target, "ignoreAlarms": True if options.ignore_alarms or ringing(service) else None}
+        request["deploymentConfig"] = service.blue_green.all_at_once
+    if existing is not None:
+        return request | {key: existing.request.get(key) for key in ("ignoreAlarms", "asServed")}
+    return {**request, "ignoreAlarms": True if options.ignore_alarms or ringing(service) else None}
 
 
-def _target(to: str | None, service: Service, known: Execution | None) -> dict[str, Any]:
-    """Resolve ``previous`` now, so that the preview shows what is deployed. ``known``: an earlier
-    execution of the same name."""
-    if known is not None and to in (None, PREVIOUS):
-        return {"taskDefinition": known.request.get("taskDefinition")}
-    if to in (None, PREVIOUS):
+def _target(revision: str | None, service: Service, existing: Execution | None) -> dict[str, Any]:
+    """Return the request's ``taskDefinition`` entry for the value of ``--to``.
+
+    ``previous`` is resolved now, so that the preview shows what will be deployed. If an execution
+    with the same name exists, ``previous`` means the revision that it was started with.
+    """
+    if existing is not None and revision in (None, PREVIOUS):
+        return {"taskDefinition": existing.request.get("taskDefinition")}
+    if revision in (None, PREVIOUS):
         return {"taskDefinition": service.views.previous()}
-    return {"taskDefinition": to}
+    return {"taskDefinition": revision}

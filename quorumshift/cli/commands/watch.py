@@ -1,4 +1,8 @@
-"""``quorumshift watch``: follows an execution to its end, from its history."""
+"""``quorumshift watch``: follows an execution by polling its Step Functions history.
+
+A ``Timeline`` turns the history's events into entries to display, and keeps the execution's latest
+data in ``document``. A *view* displays those entries.
+"""
 
 from __future__ import annotations
 
@@ -76,15 +80,16 @@ def add_timeout(command: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Watch; return the exit code."""
+    """Follow the selected execution, and return the exit code."""
     return explained("watch", options, lambda service: _run(service, options))
 
 
 def check_wait_until(service: Service, point: str | None) -> None:
-    """Raise ``InvalidRequest`` if no deployment of this service reaches ``point``."""
-    if point and point not in ASKS and (why := service.engine.refusals.get("--wait-until")):
+    """Raise ``InvalidRequest`` if ``point`` is a lifecycle stage, and the service's engine has no
+    stages. Every engine supports the approval points in ``ASKS``."""
+    if point and point not in ASKS and (reason := service.engine.refusals.get("--wait-until")):
         raise InvalidRequest(
-            f"--wait-until {point}: {why}; use {' or '.join(ASKS)}, or remove this option"
+            f"--wait-until {point}: {reason}; use {' or '.join(ASKS)}, or remove this option"
         )
 
 
@@ -103,25 +108,30 @@ def follow(
     from_now: bool = False,
     until: str | None = None,
 ) -> int:
-    """Show the timeline of ``execution`` until it ends or reaches the point ``until``, then its
-    result. ``from_now``: skip past entries. An interrupt leaves the deployment running, and prints
-    how to stop it."""
+    """Show an execution's progress until it ends, reaches the point ``until``, or ``--timeout``
+    expires. Then print its state, and return the exit code.
+
+    ``from_now`` skips past entries. Ctrl-C leaves the deployment running, and prints how to stop
+    it.
+    """
     timeline, name = Timeline(), execution.name
-    goes_on = (
+    still_running_note = (
         f"the deployment is still running. Follow it with `quorumshift watch {name}`, or stop it "
         f"with `quorumshift stop {name}`"
     )
     timeout = getattr(options, "timeout", None)
     try:
         with _view(service, execution, options, from_now) as (timeline, view):
-            reached = partial(has_reached, point=until) if until else None
-            execution = _to_the_end(service, execution, timeline, view, reached, timeout)
+            should_stop = partial(has_reached, point=until) if until else None
+            execution = _to_the_end(service, execution, timeline, view, should_stop, timeout)
     except KeyboardInterrupt:
-        return report_exit(command, goes_on, ExitCode.INTERRUPTED)
+        return report_exit(command, still_running_note, ExitCode.INTERRUPTED)
     if execution.running and not (until and has_reached(timeline.document, until)):
         conclude(service, execution, options.output, timeline.entries)
         return report_exit(
-            command, f"timed out after {timeout} s (--timeout), but {goes_on}", ExitCode.BROKEN
+            command,
+            f"timed out after {timeout} s (--timeout), but {still_running_note}",
+            ExitCode.BROKEN,
         )
     if execution.running:
         tell(f"Reached {until}. To keep watching, run: quorumshift watch {execution.name}")
@@ -137,29 +147,37 @@ def show_to_the_end(
     *,
     show_result: bool = True,
 ) -> Execution:
-    """Show the timeline of ``execution``, and return it when it has ended, its data satisfies
-    ``until``, or ``timeout`` seconds have passed. For a command that has a result of its own."""
+    """Show an execution's progress, for a command that prints its own result.
+
+    Returns the execution once it has ended, its data satisfies ``until``, or ``timeout`` seconds
+    have passed.
+    """
     with _in_terminal(execution, options.output, from_now=False, show_result=show_result) as view:
         return _to_the_end(service, execution, Timeline(), view, until, timeout)
 
 
 def conclude(
-    service: Service, execution: Execution, form: str, told: list[Any] | None = None
+    service: Service, execution: Execution, output_format: str, entries: list[Any] | None = None
 ) -> int:
-    """Print the execution's record, and return the matching exit code."""
+    """Print a summary of the execution, which may still be running, and return the matching exit
+    code. JSON output includes the timeline's ``entries``, if they're passed."""
     from quorumshift.domain.messages.execution import ending
     from quorumshift.domain.serialization import to_json
     from quorumshift.report.record import as_text, record
 
-    place = service.executions.place(execution.id)
-    document = record(execution, place, time.time())
-    timeline = {} if told is None else {"timeline": to_json(told)}
-    put(form, {**document, **timeline}, lambda: as_text(document))
-    return code_of(ending(execution.status, place))
+    position = service.executions.place(execution.id)
+    document = record(execution, position, time.time())
+    timeline = {} if entries is None else {"timeline": to_json(entries)}
+    put(output_format, {**document, **timeline}, lambda: as_text(document))
+    return code_of(ending(execution.status, position))
 
 
 class _View(Protocol):
-    """Shows an execution's progress. ``complain`` shows an error of the polling itself."""
+    """Displays an execution's progress.
+
+    ``show`` receives each poll's new entries, and ``complain`` displays an error of the poll
+    itself.
+    """
 
     def show(
         self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]
@@ -168,8 +186,12 @@ class _View(Protocol):
     def complain(self, text: str) -> None: ...
 
 
-class _Lines:
-    """Prints a line for each entry. ``silent``: skip the entries of the first poll."""
+class _LineView:
+    """A view that prints a line for each notable entry, with the time since the execution started.
+
+    ``silent`` skips the first poll, which returns all past entries. ``show_result`` includes the
+    entry for the outcome.
+    """
 
     def __init__(self, silent: bool, show_result: bool = True) -> None:
         self._silent = silent
@@ -188,8 +210,8 @@ class _Lines:
         tell(text)
 
 
-class _Both:
-    """A view in the terminal, and a page in the browser."""
+class _TerminalAndWebView:
+    """A view that forwards each update to a terminal view and to the ``--web`` page."""
 
     def __init__(self, view: _View, page: WebView) -> None:
         self._view, self._page = view, page
@@ -207,8 +229,8 @@ class _Both:
 def _view(
     service: Service, execution: Execution, options: argparse.Namespace, from_now: bool
 ) -> Iterator[tuple[Timeline, _View]]:
-    """Yield the timeline and its view: a picture on a terminal, lines elsewhere or with JSON
-    output, and also a web page with ``--web``."""
+    """Yield a timeline and the view that displays it in the terminal and, with ``--web``, on a
+    local web page. The page's model then serves as the timeline."""
 
     tell(f"watching {execution.name} (Ctrl-C won't stop the deployment)")
     if not options.web:
@@ -220,25 +242,31 @@ def _view(
     with contextlib.closing(WebView(service, execution)) as page:
         tell(f"live page (this machine only): {page.url}")
         with _in_terminal(execution, options.output, from_now, page.url) as view:
-            yield page.model, _Both(view, page)
+            yield page.model, _TerminalAndWebView(view, page)
 
 
 @contextlib.contextmanager
 def _in_terminal(
-    execution: Execution, form: str, from_now: bool, page: str = "", *, show_result: bool = True
+    execution: Execution,
+    output_format: str,
+    from_now: bool,
+    page_url: str = "",
+    *,
+    show_result: bool = True,
 ) -> Iterator[_View]:
-    """Yield the progress view. Turn ``show_result`` off if the caller prints the result."""
-    if form == "json" or not drawable(sys.stderr):
-        yield _Lines(silent=from_now, show_result=show_result)
+    """Yield a live full-screen view, or a line-by-line view for JSON output or if the terminal
+    can't be redrawn. Turn ``show_result`` off if the caller prints the result."""
+    if output_format == "json" or not drawable(sys.stderr):
+        yield _LineView(silent=from_now, show_result=show_result)
         return
     from quorumshift.report.terminal import canvas
     from quorumshift.report.watch_screen import Drawn
 
-    drawn = Drawn(execution, page)
+    live_view = Drawn(execution, page_url)
     visible = True
-    with canvas(sys.stderr, lambda: drawn.picture() if visible else "", screen=True) as redraw:
-        drawn.redraw = redraw
-        yield drawn
+    with canvas(sys.stderr, lambda: live_view.picture() if visible else "", screen=True) as redraw:
+        live_view.redraw = redraw
+        yield live_view
         visible = show_result  # the last frame stays on the terminal
 
 
@@ -250,25 +278,31 @@ def _to_the_end(
     until: Callable[[Mapping[str, Any]], bool] | None = None,
     timeout: float | None = None,
 ) -> Execution:
-    """Follow the execution until it ends, satisfies ``until``, or ``timeout`` seconds pass.
-    Raises ``Transient`` if AWS stays unreachable."""
-    seen, answered = 0, time.monotonic()
-    deadline = answered + (timeout or float("inf"))
+    """Poll the execution and update ``view``. Return the execution's current state once it ends or
+    its data satisfies ``until``.
+
+    After ``timeout`` seconds, return ``execution`` as it was passed in. Raises ``Transient`` if AWS
+    stays unreachable.
+    """
+    last_event_number, last_response_at = 0, time.monotonic()
+    deadline = last_response_at + (timeout or float("inf"))
     while True:
         try:
             # Read the status first, so that a finished execution's history is complete.
-            now = service.executions.describe(execution.id)
-            events = service.executions.history(execution.id, seen)
-            seen = events[-1].number if events else seen
-            view.show(now, timeline, [entry for event in events for entry in timeline.take(event)])
+            current = service.executions.describe(execution.id)
+            events = service.executions.history(execution.id, last_event_number)
+            last_event_number = events[-1].number if events else last_event_number
+            view.show(
+                current, timeline, [entry for event in events for entry in timeline.take(event)]
+            )
         except Transient as error:
-            if time.monotonic() - answered >= PATIENCE_SECONDS:
+            if time.monotonic() - last_response_at >= PATIENCE_SECONDS:
                 raise
             view.complain(f"{error} (retrying; the deployment continues)")
         else:
-            answered = time.monotonic()
-            if not now.running or (until and until(timeline.document)):
-                return now
+            last_response_at = time.monotonic()
+            if not current.running or (until and until(timeline.document)):
+                return current
         if time.monotonic() >= deadline:
             return execution
         time.sleep(PAUSE_SECONDS)

@@ -31,7 +31,7 @@ def add_install(command: Any) -> None:
         "deployment was rolled back; 4 a precondition wasn't met or you cancelled, so nothing was "
         "changed; 130 interrupted."
     )
-    _add_shared_options(command, "install", _install)
+    _add_shared_options(command, "install", _run_install)
     command.add_argument(
         "--apply-settings",
         action="store_true",
@@ -64,7 +64,7 @@ def add_uninstall(command: Any) -> None:
         "exit codes: 0 removed, or nothing to remove; 1 the removal failed; 2 bad usage; 4 a "
         "precondition wasn't met or you cancelled, so nothing was changed; 130 interrupted."
     )
-    _add_shared_options(command, "uninstall", _uninstall)
+    _add_shared_options(command, "uninstall", _run_uninstall)
     command.add_argument(
         "--delete-service",
         metavar="NAME",
@@ -78,7 +78,9 @@ def add_uninstall(command: Any) -> None:
     )
 
 
-def _add_shared_options(command: Any, name: str, act: Callable[[Service], int]) -> None:
+def _add_shared_options(command: Any, name: str, handler: Callable[[Service], int]) -> None:
+    """Add the options that ``install`` and ``uninstall`` share, and make the command ``name`` run
+    ``handler``. The command exits early if it would have to prompt without a terminal."""
     command.add_argument(
         "--dry-run", action="store_true", help="preview the changes without applying them"
     )
@@ -90,17 +92,19 @@ def _add_shared_options(command: Any, name: str, act: Callable[[Service], int]) 
 
     def run(options: argparse.Namespace) -> int:
         if not (options.yes or options.dry_run or (sys.stdin.isatty() and sys.stderr.isatty())):
-            what = (
+            message = (
                 f"cannot ask for confirmation without a terminal. Add --yes to {name} without a "
                 "prompt"
             )
-            return report_exit(name, what, ExitCode.USAGE)
-        return explained(name, options, act)
+            return report_exit(name, message, ExitCode.USAGE)
+        return explained(name, options, handler)
 
     command.set_defaults(run=run)
 
 
-def _install(service: Service) -> int:
+def _run_install(service: Service) -> int:
+    """Reject options that don't apply, and install the blue/green stacks or the guard. Only the
+    blue/green layouts have a load balancer."""
     from quorumshift.cli.commands.install import blue_green, guard
 
     if service.options.apply_settings and service.configuration.adopt.service:
@@ -118,7 +122,8 @@ def _install(service: Service) -> int:
     return blue_green.install(service)
 
 
-def _uninstall(service: Service) -> int:
+def _run_uninstall(service: Service) -> int:
+    """Remove the blue/green stacks, whose layout has a load balancer, or else the guard."""
     from quorumshift.cli.commands.install import blue_green_removal, guard
 
     if service.configuration.layout.has_load_balancer:

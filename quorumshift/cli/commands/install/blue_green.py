@@ -1,4 +1,8 @@
-"""Creates and updates the stacks of a blue/green service."""
+"""Creates and updates the stacks of a blue/green service.
+
+The *pipeline* is the stack that runs deployments. An *obstacle* is a reason to refuse the command.
+The installer's S3 bucket holds the stacks' templates and Lambda packages.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,8 @@ from quorumshift.install.stacks import Prepared, StackFailed
 from quorumshift.report.wrapping import width, wrap_with_prefix
 
 _NEW_CLUSTER_SECONDS = 660.0
-"""Includes one scheduled run of the reconciler, in case the tasks weren't ready for the first."""
+"""How long to wait for a new cluster's quorum and locks. This includes one scheduled run of the
+periodic reconciler, in case the tasks weren't ready for its first run."""
 _RUNNING_CLUSTER_SECONDS = 180.0
 _STACK_INDEPENDENT_GROUPS = ("account", "images", "limits")
 """The groups of ``doctor`` that still make sense when only some of the stacks exist."""
@@ -54,24 +59,27 @@ class _Installation:
         self._service = installer.service
         self._installed = installed
         self._deployed = as_deployed(self._service) if installed.pipeline else None
+        """The service with the stacks' configuration, or ``None`` in a first installation."""
 
     def run(self) -> int:
+        """Run the checks, generate the templates, change the stacks, and return the exit code."""
         installer = self._installer
         warn_of_open_points(installer.options.config)
-        self._show_keys()
+        self._show_config_changes()
         if obstacles := self._check_stacks() or self._check_prerequisites():
             return installer.refuse(obstacles)
         exit_code, stacks = installer.synthesize()
         if exit_code:
             return exit_code
-        failed = creation.read_failed_creations(installer.stacks, self._installed)
+        failed_creations = creation.read_failed_creations(installer.stacks, self._installed)
         new_stacks = [stack for stack in stacks if not self._installed.find_working(stack.name)]
-        obstacles = creation.check_names(self._service.account, new_stacks, failed)
+        obstacles = creation.check_names(self._service.account, new_stacks, failed_creations)
         if obstacles := obstacles + self._check_dashboard():
             return installer.refuse(obstacles)
-        return self._change_stacks(stacks, failed)
+        return self._change_stacks(stacks, failed_creations)
 
-    def _show_keys(self) -> None:
+    def _show_config_changes(self) -> None:
+        """Print the account and, for an update, each changed configuration key with its effect."""
         if self._deployed:
             keys = changed_keys(self._deployed.configuration, self._service.configuration)
             self._installer.changed_keys = {
@@ -111,32 +119,39 @@ class _Installation:
         return [Obstacle(reason)]
 
     def _check_dashboard(self) -> list[Obstacle]:
+        """Return an obstacle if a new pipeline's CloudWatch dashboard name is already in use."""
         service = self._service
         if self._installed.find(service.names.stack):
             return []
-        taken = taken_dashboard(service.client("cloudwatch"), service.names, service.account.region)
-        return [Obstacle(taken)] if taken else []
+        conflict = taken_dashboard(
+            service.client("cloudwatch"), service.names, service.account.region
+        )
+        return [Obstacle(conflict)] if conflict else []
 
     def _change_stacks(
-        self, stacks: Sequence[Stack], failed: Sequence[creation.FailedCreation]
+        self, stacks: Sequence[Stack], failed_creations: Sequence[creation.FailedCreation]
     ) -> int:
-        """Preview all the stacks, ask once, and change them in order."""
+        """Preview all the stacks, ask once, change them in order, and return the exit code.
+
+        Planning uploads packages to the bucket, so they're deleted again if the change doesn't go
+        ahead. After a successful change, only the packages in use are kept.
+        """
         installer = self._installer
         packages_before = installer.bucket.keys()
         with contextlib.ExitStack() as change_sets:
-            plans = [plan for stack in stacks if (plan := self._plan(stack, change_sets))]
+            plans = [plan for stack in stacks if (plan := self._plan_stack(stack, change_sets))]
             changes = [change for plan in plans for change in plan.changes]
             if plans:
-                if ending := self._preview_and_ask(changes, failed):
+                if ending := self._preview_and_ask(changes, failed_creations):
                     installer.bucket.keep_only(packages_before)
                     return installer.end(ending, changes, "Nothing was changed.")
                 if obstacles := self._check_stacks():  # the answer may have taken a long time
                     installer.bucket.keep_only(packages_before)
                     return installer.refuse(obstacles)
                 if not self._deployed:
-                    creation.prepare_account(self._service.client, failed)
+                    creation.prepare_account(self._service.client, failed_creations)
             for plan in plans:
-                self._apply(plan)
+                self._apply_plan(plan)
         if installer.options.dry_run:
             return installer.end(StackEnding.UNCHANGED, (), "The stacks are up to date.")
         for stack in stacks:  # an earlier run may have been interrupted before this step
@@ -144,8 +159,13 @@ class _Installation:
         installer.bucket.keep_only([name for stack in stacks for name in stack.objects])
         return self._finish(StackEnding.DONE if plans else StackEnding.UNCHANGED, changes)
 
-    def _plan(self, stack: Stack, change_sets: contextlib.ExitStack) -> Prepared | None:
-        """Find out what would change in a stack. Return ``None`` if it's up to date."""
+    def _plan_stack(self, stack: Stack, change_sets: contextlib.ExitStack) -> Prepared | None:
+        """Find out what would change in a stack. Return ``None`` if it's up to date.
+
+        A new import may refer to an export that an earlier stack has yet to create. In that case,
+        this only compares the templates, and ``_apply_plan`` creates the change set later. Closing
+        ``change_sets`` deletes any change set that wasn't executed.
+        """
         current = self._installed.find_working(stack.name)
         if current and has_new_imports(current.template, stack.template):
             return Prepared(stack, compare_templates(stack.name, current.template, stack.template))
@@ -153,12 +173,15 @@ class _Installation:
         return change_sets.enter_context(self._installer.stacks.prepared(stack, summary))
 
     def _preview_and_ask(
-        self, changes: Sequence[ResourceChange], failed: Sequence[creation.FailedCreation]
+        self, changes: Sequence[ResourceChange], failed_creations: Sequence[creation.FailedCreation]
     ) -> StackEnding | None:
+        """Print the changes and ask for confirmation. Return ``None`` to continue, or else how the
+        command ends. A first installation also shows its cost and the cleanup of failed attempts.
+        """
         self._installer.show_changes(changes)
         if self._deployed:
             return self._installer.ask("Update the stacks?")
-        for attempt in failed:
+        for attempt in failed_creations:
             tell(attempt.describe_cleanup())
         configuration = self._service.configuration
         tell(describe_installed_cost(configuration))
@@ -166,12 +189,13 @@ class _Installation:
             tell("No one will receive notifications. Set notifications.email or slack_secret.")
         return self._installer.ask("Create the stacks?")
 
-    def _apply(self, plan: Prepared) -> None:
+    def _apply_plan(self, plan: Prepared) -> None:
+        """Create or update one stack. Raises ``StackFailed``, also if a deployment has started."""
         installer = self._installer
         if obstacles := self._check_no_deployment():
             raise StackFailed(f"stopped before stack {plan.stack.name}. {obstacles[0].reason}")
         current = self._installed.find_working(plan.stack.name)
-        if current and not plan.change_set:  # the exports that it imports exist by now
+        if current and not plan.change_set:  # postponed until the stack's new imports exist
             with installer.stacks.prepared(plan.stack, current.summary) as prepared:
                 if prepared:
                     installer.apply(prepared)
@@ -180,17 +204,18 @@ class _Installation:
             installer.apply(plan, on_failure="ROLLBACK")
 
     def _finish(self, ending: StackEnding, changes: Sequence[ResourceChange]) -> int:
-        """Wait for the cluster, deal with pending settings, and print the result."""
+        """Wait for the cluster, offer to deploy pending task settings, print the result, and return
+        the exit code."""
         service = self._service
         cluster = self._wait_for_cluster()
-        exit_code, settings = offer_settings(service)
-        if settings and self._is_ready(cluster):  # a deployment may have replaced the nodes
+        exit_code, settings_note = offer_settings(service)
+        if settings_note and self._is_ready(cluster):  # a deployment may have replaced the nodes
             cluster = self._wait_for_cluster()
         is_ready = self._is_ready(cluster)
         stack = self._installer.stacks.find(f"{service.names.root}-service")
         address = stack.outputs.get("ProductionUrl", "") if stack else ""
-        sentences = [self._describe_cluster(cluster), settings]
-        if is_ready and not settings:
+        sentences = [self._describe_cluster(cluster), settings_note]
+        if is_ready and not settings_note:
             sentences.append(self._suggest_next_command())
         self._installer.end(
             ending,
@@ -207,6 +232,8 @@ class _Installation:
         return wait_for_cluster(self._service, self._is_ready, seconds, "a quorum and its locks")
 
     def _is_ready(self, cluster: ClusterStatus) -> bool:
+        """Return whether the cluster has a quorum and its voters are locked. If ``raft.reconcile``
+        is false, voters are locked only during deployments, so a quorum is enough."""
         return cluster.has_quorum and (cluster.all_locked or not self._service.policy.reconcile)
 
     def _describe_cluster(self, cluster: ClusterStatus) -> str:
@@ -216,8 +243,8 @@ class _Installation:
                 locks = "is locked only during deployments, because raft.reconcile is false"
             return f"Installed: the cluster has a quorum, and {locks}."
         problem = cluster.error or (locks if cluster.has_quorum else "the cluster has no quorum")
-        status = command_line("status", self._service.options, with_file=True)
-        return f"The stacks are up to date, but {problem}. Run `{status}` for details."
+        status_command = command_line("status", self._service.options, with_file=True)
+        return f"The stacks are up to date, but {problem}. Run `{status_command}` for details."
 
     def _suggest_next_command(self) -> str:
         deploy = command_line("deploy", self._service.options, with_file=True)

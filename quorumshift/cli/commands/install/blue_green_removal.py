@@ -1,4 +1,8 @@
-"""Removes the blue/green pipeline, and the service if the stacks created it."""
+"""Removes the blue/green pipeline, and the service if the stacks created it.
+
+The *pipeline* is the stack that runs deployments. An *adopted* service is one that the stacks
+didn't create, and it keeps running. An *obstacle* is a reason to refuse the command.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +26,11 @@ from quorumshift.install.service_stacks import ServiceStacks
 from quorumshift.install.teardown import Teardown
 from quorumshift.states import SAVE_SNAPSHOT
 
-_SKIP_SNAPSHOT = "To continue without one, add --no-snapshot."
+_SKIP_SNAPSHOT_HINT = "To continue without one, add --no-snapshot."
 
 
 def uninstall(service: Service) -> int:
-    """Delete the stacks, and return the exit code."""
+    """Delete the stacks and their package bucket, and return the exit code."""
     installer = Installer("uninstall", service)
     confirmed_name = service.options.delete_service
     if confirmed_name not in (None, installer.name):
@@ -38,13 +42,14 @@ def uninstall(service: Service) -> int:
     if installed.stacks:
         return _Removal(installer, installed).run()
     if not service.options.dry_run:
-        installer.bucket.keep_only(None)
+        installer.bucket.keep_only(None)  # deletes the bucket, if an earlier run left one
     message = f"Nothing to uninstall: {installer.name} has no stacks in this account and region."
     return installer.end(StackEnding.UNCHANGED, (), message)
 
 
 class _Removal:
-    """One run of ``uninstall``. The stacks decide what is deleted, whatever the file says now."""
+    """One run of ``uninstall``. The installed stacks determine what is deleted, even if the
+    configuration file has changed since."""
 
     def __init__(self, installer: Installer, installed: ServiceStacks) -> None:
         self._installer = installer
@@ -55,6 +60,8 @@ class _Removal:
         self._name = installed.names.service
 
     def run(self) -> int:
+        """Preview and confirm the removal, save a final snapshot if needed, delete the stacks, and
+        return the exit code."""
         installer = self._installer
         stacks = reversed(self._installed.stacks)
         changes = [change for stack in stacks for change in stack.list_removals()]
@@ -68,18 +75,23 @@ class _Removal:
         try:
             snapshot = self._save_snapshot() if self._wants_snapshot else ""
         except ObservationFailed as error:
-            reason = f"Could not save the final snapshot: {error}. {_SKIP_SNAPSHOT}"
+            reason = f"Could not save the final snapshot: {error}. {_SKIP_SNAPSHOT_HINT}"
             return installer.refuse([Obstacle(reason)])
         if obstacles := self._check_idle():  # the answer and the snapshot can take a long time
             return installer.refuse(obstacles)
         tell(SLOW_DELETION)
         with installer.explain_interruption():
-            kept = Teardown(self._service, installer.stacks, self._installed).run()
-        installer.bucket.keep_only(None)
-        return self._report(changes, kept, snapshot)
+            retained = Teardown(self._service, installer.stacks, self._installed).run()
+        installer.bucket.keep_only(None)  # deletes the package bucket
+        return self._print_result(changes, retained, snapshot)
 
     @property
     def _wants_snapshot(self) -> bool:
+        """Whether a final snapshot must be saved before the stacks are deleted.
+
+        The pipeline's outputs show whether snapshots are enabled. Without a pipeline, the
+        configuration decides, but only for a service that is about to be deleted.
+        """
         if self._options.no_snapshot or not self._ecs_service:
             return False
         if pipeline := self._installed.pipeline:
@@ -104,7 +116,7 @@ class _Removal:
         if self._wants_snapshot and not installed.pipeline:
             reason = (
                 f"Cannot save a final snapshot, because stack {installed.names.stack} is missing "
-                f"or incomplete. {_SKIP_SNAPSHOT}"
+                f"or incomplete. {_SKIP_SNAPSHOT_HINT}"
             )
             obstacles.append(Obstacle(reason))
         return [
@@ -114,6 +126,8 @@ class _Removal:
         ]
 
     def _check_idle(self) -> list[Obstacle]:
+        """Return an obstacle if a deployment is in progress, or if a handover is changing the
+        voters of a service that will keep running."""
         if not (self._installed.pipeline and self._ecs_service):
             return []
         if obstacles := check_no_deployment(self._service):
@@ -133,18 +147,22 @@ class _Removal:
         return f"This DELETES the service {self._name} and its data. {backup}"
 
     def _save_snapshot(self) -> str:
-        """Return the snapshot's S3 location. Raises ``ObservationFailed``."""
+        """Save a final snapshot, and return its S3 location. Raises ``ObservationFailed``."""
         tell("Saving a final snapshot...")
         now = datetime.now(UTC)
+        # The Lambda function normally runs in an execution, so imitate that input.
         request = {"execution": {"name": f"final-{now:%H%M%S}", "startTime": now.isoformat()}}
-        lambdas = self._service.client("lambda", LONGEST_SECONDS)
-        saved = call_and_wait(
-            lambdas, self._service.names, SAVE_SNAPSHOT, json.dumps(request), tell
+        lambda_client = self._service.client("lambda", LONGEST_SECONDS)
+        response = call_and_wait(
+            lambda_client, self._service.names, SAVE_SNAPSHOT, json.dumps(request), tell
         )
-        tell(f"Saved {saved['location']}")
-        return str(saved["location"])
+        tell(f"Saved {response['location']}")
+        return str(response["location"])
 
-    def _report(self, changes: Sequence[ResourceChange], kept: Sequence[str], snapshot: str) -> int:
+    def _print_result(
+        self, changes: Sequence[ResourceChange], retained: Sequence[str], snapshot: str
+    ) -> int:
+        """Print what was deleted and which resources remain, and return the exit code."""
         if self._ecs_service and not self._installed.owns_service:
             message = (
                 f"Removed the pipeline. The service {self._name} is still running, but its "
@@ -157,8 +175,8 @@ class _Removal:
                 f" The final snapshot is {snapshot}. It expires after raft.snapshot_days, so "
                 "copy it if you need it for longer."
             )
-        others = "your images, task definition revisions and any adopted resources"
-        notes = ["kept", *(f"  {resource}" for resource in (*kept, others))]
+        always_retained = "your images, task definition revisions and any adopted resources"
+        notes = ["kept", *(f"  {resource}" for resource in (*retained, always_retained))]
         return self._installer.end(
-            StackEnding.DONE, changes, message, notes=notes, kept=list(kept), snapshot=snapshot
+            StackEnding.DONE, changes, message, notes=notes, kept=list(retained), snapshot=snapshot
         )

@@ -23,22 +23,25 @@ def read_stacks(installer: Installer) -> ServiceStacks:
 
 
 def as_deployed(service: Service) -> Service:
-    """Return a copy of the wiring that follows the stacks, because the file may have been edited.
-    Call this before using any of ``service``'s adapters."""
+    """Return a copy of ``service`` that uses the stacks' configuration, because the configuration
+    file may have been edited.
+
+    Call this before using any of ``service``'s adapters, or the copy shares the cached ones.
+    """
     deployed = copy.copy(service)
     deployed.use_deployed_configuration()
     return deployed
 
 
 def check_no_deployment(deployed: Service) -> list[Obstacle]:
-    """Return an obstacle if an execution or anybody's deployment is in progress."""
+    """Return an obstacle if an execution or a deployment is in progress, whoever started it."""
     execution = deployed.executions.latest()
     name = execution.name if execution and execution.running else deployed.deployments.active()
     if not name:
         return []
-    status = command_line("status", deployed.options, with_file=True)
+    status_command = command_line("status", deployed.options, with_file=True)
     reason = (
         f"Deployment {name} is in progress. Wait for it to finish or stop it, then try again. To "
-        f"see its progress, run `{status}`."
+        f"see its progress, run `{status_command}`."
     )
     return [Obstacle(reason)]

@@ -1,4 +1,9 @@
-"""Installs, updates and removes the guard."""
+"""Installs, updates and removes the guard.
+
+In *observe-only* mode, a guard watches deployments but locks nothing. An *unlock* is an override,
+stored in the ECS services' tags, that keeps the guard from locking nodes for a while. The
+installer's S3 bucket holds the Lambda packages, and ``keep_only(None)`` deletes the whole bucket.
+"""
 
 from __future__ import annotations
 
@@ -32,24 +37,30 @@ from quorumshift.install.stacks import Existing, StackFailed
 from quorumshift.names import KEEP, Names
 from quorumshift.report.wrapping import width, wrap_with_prefix
 
-_LOCK_SECONDS = 180.0
+_LOCK_TIMEOUT_SECONDS = 180.0
 
 
 class GuardInstaller(Installer):
-    """Also knows whether the update switches between guarding and observe-only mode."""
+    """An installer that also tracks whether the update turns observe-only mode on or off."""
 
     def __init__(self, command: str, service: Service) -> None:
         super().__init__(command, service)
         self.guard = service.names.stack
-        installed = configuration_of(service.installed)
-        self.changed_keys = changed_keys(installed, service.configuration)
-        observed = bool(installed and installed.deployment.observe_only)
+        installed_config = configuration_of(service.installed)
+        self.changed_keys = changed_keys(installed_config, service.configuration)
+        was_observe_only = bool(installed_config and installed_config.deployment.observe_only)
         self.observes = bool(service.settings.observe_only)
-        self.starts_guarding = observed and not self.observes
-        self.stops_guarding = self.observes and service.installed is not None and not observed
+        self.starts_guarding = was_observe_only and not self.observes
+        self.stops_guarding = (
+            self.observes and service.installed is not None and not was_observe_only
+        )
 
     def read_guard(self, stack: Existing | None) -> InstalledGuard | None:
-        """Read the guard from its stack. Raises ``InvalidRequest`` if the team's app owns it."""
+        """Read the installed guard, or return ``None`` if its stack was never created successfully.
+
+        Raises ``InvalidRequest`` if the user's own CDK app manages the stack. Only stacks that the
+        CDK deployed have no package bucket.
+        """
         if not (stack and stack.works):
             return None
         guard = read_guard(self.service.client("cloudformation"), self.name)
@@ -58,7 +69,8 @@ class GuardInstaller(Installer):
         return guard
 
     def preview_and_ask(self, changes: Sequence[ResourceChange]) -> StackEnding | None:
-        """Return ``None`` to continue, or else how the command ends."""
+        """Print the changes and ask for confirmation. Return ``None`` to continue, or else how the
+        command ends."""
         self.show_keys()
         self.show_changes(changes)
         return self.ask(f"{self.command.title()} the guard?")
@@ -72,19 +84,26 @@ def install(service: Service) -> int:
     warn_of_open_points(service.options.config)
     if refusal := _find_refusal(installer, guard, has_stack=bool(stack)):
         return installer.end(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
-    exit_code, stacks = installer.synthesize(lambda: _kept_log(installer, stack))
+    exit_code, stacks = installer.synthesize(lambda: _find_retained_log_group(installer, stack))
     if exit_code:
         return exit_code
-    stacks = _with_key_creator(installer, stacks, stack)
-    ending, changes, reason = _apply(installer, stacks, stack if guard else None)
+    stacks = _grant_key_to_creator(installer, stacks, stack)
+    ending, changes, reason = _change_stacks(installer, stacks, stack if guard else None)
     if ending not in (StackEnding.DONE, StackEnding.UNCHANGED):
         return installer.end(ending, changes, reason or "Nothing was changed.")
-    return (_show_observer if installer.observes else _show_locks)(installer, ending, changes)
+    return (_finish_observe_only if installer.observes else _finish_guarded)(
+        installer, ending, changes
+    )
 
 
 def _find_refusal(
     installer: GuardInstaller, guard: InstalledGuard | None, *, has_stack: bool
 ) -> str:
+    """Return the first reason not to install or update the guard, or an empty string.
+
+    Leaving observe-only mode must pass ``doctor`` like a first installation. IAM permissions are
+    checked only if no guard is installed yet.
+    """
     service = installer.service
     if refusal := guard_checks.find_conflicts(service, guard, has_stack=has_stack):
         return refusal
@@ -96,22 +115,27 @@ def _find_refusal(
     return "" if guard else guard_checks.find_missing_permissions(service)
 
 
-def _kept_log(installer: GuardInstaller, guard: Existing | None) -> str:
-    """The evidence log that an earlier guard has left; empty: there is none."""
-    made = installer.stacks.resources(guard) if guard and guard.works else ()
-    if any(one.resource.startswith("Evidence") for one in made):
+def _find_retained_log_group(installer: GuardInstaller, guard_stack: Existing | None) -> str:
+    """Return the name of the evidence log group if an earlier guard left it behind, so that the
+    stack reuses it. Return an empty string if the group doesn't exist or the stack already owns it.
+    """
+    resources = installer.stacks.resources(guard_stack) if guard_stack and guard_stack.works else ()
+    if any(entry.resource.startswith("Evidence") for entry in resources):
         return ""
-    name, listing = installer.service.settings.evidence_group, installer.service.client("logs")
-    found = paginate(listing.describe_log_groups, "logGroups", logGroupNamePrefix=name)
-    return name if any(one["logGroupName"] == name for one in found) else ""
+    name, logs = installer.service.settings.evidence_group, installer.service.client("logs")
+    log_groups = paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=name)
+    return name if any(group["logGroupName"] == name for group in log_groups) else ""
 
 
-def _with_key_creator(
-    installer: GuardInstaller, stacks: Sequence[Stack], guard: Existing | None
+def _grant_key_to_creator(
+    installer: GuardInstaller, stacks: Sequence[Stack], guard_stack: Existing | None
 ) -> list[Stack]:
-    """Name in the policy of the guard's key who creates it, or has created it."""
-    if guard and guard.works:
-        statements = kms_key.kept_from(installer.stacks.as_it_is(guard).template)
+    """Return the stacks with a KMS key policy that lets the key's creator manage it.
+
+    No IAM policy can name the key before it exists. An update keeps the original creator.
+    """
+    if guard_stack and guard_stack.works:
+        statements = kms_key.kept_from(installer.stacks.as_it_is(guard_stack).template)
     else:
         role = installer.service.configuration.environment.cloudformation_role
         statements = kms_key.for_creator(
@@ -120,83 +144,102 @@ def _with_key_creator(
     return [kms_key.with_statements(stack, statements) for stack in stacks]
 
 
-def _apply(
-    installer: GuardInstaller, stacks: Sequence[Stack], guard: Existing | None
+def _change_stacks(
+    installer: GuardInstaller, stacks: Sequence[Stack], guard_stack: Existing | None
 ) -> tuple[StackEnding, list[ResourceChange], str]:
-    """Prepare all stacks, ask once, and change them in their order. ``guard``: the stack, if this
-    is an update. Also returns why that was undone. The bucket keeps what the stacks use, and after
-    a failed update the packages of both versions."""
+    """Preview all the stacks, ask once, and change them in order.
+
+    ``guard_stack`` is the existing stack if this is an update. Without ``--force``, the update is
+    rolled back if the guard can no longer reach tasks that it reached before. Afterwards, the
+    bucket holds only the packages in use, or those of both versions if the update failed.
+
+    Returns the outcome, the resource changes, and any message about a refusal or rollback.
+    """
 
     def look() -> ClusterObservation:
         return installer.service.observe.look(None).cluster
 
-    before = installer.bucket.keys()
-    with contextlib.ExitStack() as opened:
-        each = (
-            opened.enter_context(installer.stacks.prepared(s, installer.find(s.name)))
-            for s in stacks
+    packages_before = installer.bucket.keys()
+    with contextlib.ExitStack() as cleanup:
+        all_plans = (
+            cleanup.enter_context(installer.stacks.prepared(stack, installer.find(stack.name)))
+            for stack in stacks
         )
-        prepared = [one for one in each if one]
-        changes = [change for one in prepared for change in one.changes]
-        if ending := installer.preview_and_ask(changes) if prepared else StackEnding.UNCHANGED:
-            installer.bucket.keep_only(before)
+        plans = [plan for plan in all_plans if plan]
+        changes = [change for plan in plans for change in plan.changes]
+        if ending := installer.preview_and_ask(changes) if plans else StackEnding.UNCHANGED:
+            installer.bucket.keep_only(packages_before)
             return ending, changes, ""
-        answering = reachability.reached(look) if guard and not installer.options.force else set()
-        updated = (installer.find(one.stack.name) for one in prepared if answering)
-        earlier = [installer.stacks.as_it_is(one) for one in updated if one]
-        if not guard:  # an `uninstall` may have been interrupted
+        reachable_tasks = (
+            reachability.reached(look) if guard_stack and not installer.options.force else set()
+        )
+        existing_stacks = (installer.find(plan.stack.name) for plan in plans if reachable_tasks)
+        previous_stacks = [installer.stacks.as_it_is(plan) for plan in existing_stacks if plan]
+        if not guard_stack:  # an interrupted `uninstall` may have left unlock tags
             overruler(installer.service).forget()
         elif installer.starts_guarding and (
             unlock := overruler(installer.service).deployments.unlock_now()
         ):
-            overruler(installer.service).relock(unlock)  # it is left from the change to observing
+            overruler(installer.service).relock(unlock)  # left over from the switch to observe-only
         elif installer.stops_guarding:
-            if refusal := why_must_guard(installer.service):  # the question may have taken long
-                installer.bucket.keep_only(before)
+            if refusal := why_must_guard(installer.service):  # recheck after the prompt
+                installer.bucket.keep_only(packages_before)
                 return StackEnding.REFUSED, changes, f"Nothing was installed. {refusal}"
-            opened.enter_context(locks_released(installer.service))
+            cleanup.enter_context(locks_released(installer.service))
         try:
-            for one in prepared:
-                installer.apply(one)
+            for existing in plans:
+                installer.apply(existing)
         except StackFailed:
-            if not any(installer.stacks.find(one.name) for one in stacks):
+            if not any(installer.stacks.find(stack.name) for stack in stacks):
                 installer.bucket.keep_only(None)
             raise
-    if why := answering and reachability.why_unreached(look, answering, clock.SystemClock()):
-        tell(f"Rolling back the update because {why}.")
-        for stack in reversed(earlier):
-            with installer.stacks.prepared(stack, installer.find(stack.name)) as back:
-                if back:
-                    installer.stacks.apply(back)
-        then = "Check raft.port, raft.secret and [adopt]. To apply the update anyway, add --force."
-        return StackEnding.UNDONE, changes, (f"The update was rolled back because {why}. {then}")
+    if reason := reachable_tasks and reachability.why_unreached(
+        look, reachable_tasks, clock.SystemClock()
+    ):
+        tell(f"Rolling back the update because {reason}.")
+        for stack in reversed(previous_stacks):
+            with installer.stacks.prepared(stack, installer.find(stack.name)) as rollback:
+                if rollback:
+                    installer.stacks.apply(rollback)
+        advice = (
+            "Check raft.port, raft.secret and [adopt]. To apply the update anyway, add --force."
+        )
+        return (
+            StackEnding.UNDONE,
+            changes,
+            (f"The update was rolled back because {reason}. {advice}"),
+        )
     installer.bucket.keep_only([name for stack in stacks for name in stack.objects])
     return StackEnding.DONE, changes, ""
 
 
-def _show_observer(
+def _finish_observe_only(
     installer: GuardInstaller, ending: StackEnding, changes: Sequence[ResourceChange]
 ) -> int:
-    """Have the guard note what runs now, so that it knows the next deployment as one."""
+    """Run the periodic reconciler (``KEEP``), print the result, and return the exit code.
+
+    That run records the current version, so that the guard recognizes the next deployment.
+    """
     call(installer.service.client("lambda"), installer.service.names, KEEP, "{}")
     _, nodes, _ = look_at_cluster(installer.service, None)
     return installer.end(ending, changes, f"Installed. {NOT_GUARDED}", nodes)
 
 
-def _show_locks(
+def _finish_guarded(
     installer: GuardInstaller, ending: StackEnding, changes: Sequence[ResourceChange]
 ) -> int:
-    """Wait until each voter is locked. During a deployment one may lack its lock."""
+    """Offer to deploy pending task settings, wait until every voter is locked, print the result,
+    and return the exit code. During a deployment, an unlocked voter isn't a failure."""
     service = installer.service
-    exit_code, settings = offer_settings(service)
+    exit_code, settings_note = offer_settings(service)
     cluster = wait_for_cluster(
         service,
         lambda status: status.all_locked or status.is_deploying,
-        _LOCK_SECONDS,
+        _LOCK_TIMEOUT_SECONDS,
         "the guard to lock the voters",
     )
     locks = cluster.error or cluster.describe_locks()
-    notes = wrap_with_prefix("", settings, width())
+    notes = wrap_with_prefix("", settings_note, width())
     message = f"Installed, but {locks}. Run `quorumshift status` for details."
     if cluster.all_locked:
         notes += wrap_with_prefix("", f"A deployment takes {estimate_for(service).text}.", width())
@@ -206,9 +249,12 @@ def _show_locks(
 
 
 def uninstall(service: Service) -> int:
-    """Remove the guard, and return the exit code."""
+    """Unlock the nodes, delete the guard's stack and bucket, and return the exit code.
+
+    This is refused while a deployment is unfinished, because ECS would then stop the old voters.
+    """
     installer = GuardInstaller("uninstall", service)
-    if (guard := installer.find(installer.guard)) is None:
+    if (guard_stack := installer.find(installer.guard)) is None:
         if not installer.options.dry_run:
             installer.bucket.keep_only(None)
         return installer.end(
@@ -219,24 +265,24 @@ def uninstall(service: Service) -> int:
         )
     try:
         with readable_errors(Names(installer.name)):
-            installer.read_guard(guard)
-    except ObservationFailed as error:  # the policy of an earlier release does not allow the call
-        tell(f"Could not determine which tool manages stack {guard.name}: {error}")
-    changes = installer.stacks.resources(guard)
+            installer.read_guard(guard_stack)  # raises if the user's own CDK app manages it
+    except ObservationFailed as error:  # an earlier release's IAM policy doesn't allow the call
+        tell(f"Could not determine which tool manages stack {guard_stack.name}: {error}")
+    changes = installer.stacks.resources(guard_stack)
     # Also after the question, which may have taken long.
-    if not (why := installer.service.views.why_needed()) and (
+    if not (refusal := installer.service.views.why_needed()) and (
         ending := installer.preview_and_ask(changes)
     ):
         return installer.end(ending, changes, "Nothing was changed.")
-    if why := why or installer.service.views.why_needed():
-        return installer.end(StackEnding.REFUSED, (), why)
+    if refusal := refusal or installer.service.views.why_needed():
+        return installer.end(StackEnding.REFUSED, (), refusal)
     if not installer.observes:
         tell(overruler(installer.service).unlock_for_removal(somebody()))
     tell(SLOW_DELETION)
-    kept = installer.stacks.delete(guard)
+    retained = installer.stacks.delete(guard_stack)
     installer.bucket.keep_only(None)
-    overruler(installer.service).forget()
+    overruler(installer.service).forget()  # removes the unlock tags
     text = "Removed the guard and all its locks. Deployments are no longer protected."
-    if kept:
-        text += f" Kept: {', '.join(kept)}."
+    if retained:
+        text += f" Kept: {', '.join(retained)}."
     return installer.end(StackEnding.DONE, changes, text)

@@ -16,12 +16,17 @@ from quorumshift.install.permissions import NAME, denied_actions
 from quorumshift.install.policies import CLOUDFORMATION, INSTALL, Policies
 
 
-def find_conflicts(service: Service, own: InstalledGuard | None, *, has_stack: bool) -> str:
-    """Return how the guard would conflict with existing resources, or an empty string."""
+def find_conflicts(
+    service: Service, installed_guard: InstalledGuard | None, *, has_stack: bool
+) -> str:
+    """Describe how the guard would conflict with other guards, or return an empty string.
+
+    If the stack doesn't exist yet, also check that its CloudWatch dashboard's name is free.
+    """
     guards = every_guard(service.client("cloudformation"), service.client("lambda"))
-    why = " ".join(obstacles(service.configuration, own, guards))
-    if why or has_stack:
-        return why
+    conflicts = " ".join(obstacles(service.configuration, installed_guard, guards))
+    if conflicts or has_stack:
+        return conflicts
     return taken_dashboard(service.client("cloudwatch"), service.names, service.account.region)
 
 
@@ -29,24 +34,31 @@ def run_doctor(service: Service, *, updates: bool) -> str:
     """Print ``doctor``'s failures and warnings, and return any reason to refuse. An update is
     never refused, because it may be the fix."""
     groups, skipped = doctor.diagnosis(service), service.options.skip_check or ()
-    checks = {name_of(one): one for group in groups for one in group.checks}
+    checks = {name_of(check): check for group in groups for check in group.checks}
     tell(troubles(groups))
-    needed, risks = failures(groups, skipped, observes=bool(service.settings.observe_only))
-    if needed and not updates:
-        skipping = " ".join(f"--skip-check {shlex.quote(one)}" for one in needed)
+    blockers, risks = failures(groups, skipped, observes=bool(service.settings.observe_only))
+    if blockers and not updates:
+        skip_options = " ".join(f"--skip-check {shlex.quote(title)}" for title in blockers)
         return (
-            f"Fix the failed checks that the guard depends on: {and_list(needed)}. To override an "
-            f"incorrect result, add {skipping}"
+            f"Fix the failed checks that the guard depends on: {and_list(blockers)}. To override an "
+            f"incorrect result, add {skip_options}"
         )
     if risks:
-        named = and_list([*dict.fromkeys(risks)])
-        then = "" if service.settings.observe_only else (" Fix them once the guard is installed.")
+        risk_list = and_list([*dict.fromkeys(risks)])
+        advice = "" if service.settings.observe_only else (" Fix them once the guard is installed.")
         tell(
             "These failed checks put the cluster at risk, but don't block installation: "
-            f"{named}.{then}"
+            f"{risk_list}.{advice}"
         )
-    messages, read = service.configuration.notifications, checks.get("subscriptions")
-    if not (messages.email or messages.slack_secret or (read and read.state is CheckState.OK)):
+    notifications, subscription_check = (
+        service.configuration.notifications,
+        checks.get("subscriptions"),
+    )
+    if not (
+        notifications.email
+        or notifications.slack_secret
+        or (subscription_check and subscription_check.state is CheckState.OK)
+    ):
         tell(
             "No one will receive the guard's notifications. Set notifications.email or "
             "slack_secret."
@@ -55,7 +67,8 @@ def run_doctor(service: Service, *, updates: bool) -> str:
 
 
 def find_missing_permissions(service: Service) -> str:
-    """Return a refusal that lists the denied IAM actions, or an empty string."""
+    """Return a refusal that lists the IAM actions that the installation needs but is denied, or an
+    empty string. ``NAME`` is this check's name for ``--skip-check``."""
     if NAME in (service.options.skip_check or ()):
         return ""
     caller = service.client("sts").get_caller_identity()["Arn"]

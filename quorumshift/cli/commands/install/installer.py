@@ -50,7 +50,12 @@ class Installer:
         """The configuration keys that the update changes, for the preview and the result."""
 
     def find(self, name: str) -> Existing | None:
-        """Describe one of our stacks. Raises ``InvalidRequest`` if we must not change it."""
+        """Describe one of the service's stacks, or return ``None`` if it doesn't exist.
+
+        Raises ``InvalidRequest`` if the stack's description shows that it isn't quorumshift's or
+        belongs to the other deployment mode, or if it uses another package bucket, as the Terraform
+        module does. ``stack.works`` means that the stack was created successfully.
+        """
         stack = self.stacks.find(name)
         if stack is None:
             return None
@@ -80,8 +85,14 @@ class Installer:
             f"stack {stack_name} is managed by your own CDK app. Run `cdk {verb}` in that app"
         )
 
-    def synthesize(self, find_kept_log: Callable[[], str] = lambda: "") -> tuple[int, list[Stack]]:
-        """Run the CDK app, and return its exit code and its stacks. See ``stacks_of``."""
+    def synthesize(
+        self, find_retained_log: Callable[[], str] = lambda: ""
+    ) -> tuple[int, list[Stack]]:
+        """Run the CDK app, and return its exit code and its stacks in dependency order.
+
+        ``find_retained_log`` returns the name of an existing log group that the stacks should reuse
+        instead of creating, or an empty string.
+        """
         options = self.options
         with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
             tell("Generating the CloudFormation templates...")
@@ -89,7 +100,7 @@ class Installer:
             if options.libraries:
                 arguments += ["--libraries", str(options.libraries)]
             exit_code = run_module("install", "infra", *arguments)
-            return exit_code, [] if exit_code else stacks_of(Path(folder), find_kept_log())
+            return exit_code, [] if exit_code else stacks_of(Path(folder), find_retained_log())
 
     def show_keys(self) -> None:
         """Print the account and the changed configuration keys."""
@@ -112,7 +123,10 @@ class Installer:
         return StackEnding.REFUSED
 
     def apply(self, prepared: Prepared, on_failure: str = "DELETE") -> None:
-        """Create or update one stack. Raises ``StackFailed``."""
+        """Create or update one stack. Raises ``StackFailed``.
+
+        ``on_failure`` is what CloudFormation does with a stack whose creation fails.
+        """
         with self.explain_interruption():
             self.stacks.apply(prepared, on_failure)
 

@@ -16,7 +16,7 @@ def offer_settings(service: Service) -> tuple[int, str]:
     """Deploy any pending settings if the operator wants to. Return the exit code for ``install``,
     and a sentence about the settings, which is empty if none were pending."""
     options = service.options
-    if options.apply_settings:  # an error must not look as if nothing were pending
+    if options.apply_settings:  # read directly, so that an error isn't taken for "nothing pending"
         pending = StackSettings(service.definitions, service.definitions.live()).describe_pending()
     else:
         pending = service.describe_pending_settings()
@@ -37,7 +37,11 @@ def offer_settings(service: Service) -> tuple[int, str]:
 
 
 def _ask(options: argparse.Namespace, pending: str) -> bool:
-    """Ask whether to deploy now, unless the team's own task definition rules that out."""
+    """Ask whether to deploy the pending settings now. ``--yes`` alone leaves them pending.
+
+    ``pending`` describes the change. It lacks the sentence "To apply it..." if the user's own task
+    definition keeps quorumshift from applying the settings, and then there is no prompt.
+    """
     change, can_apply, _ = pending.partition(". To apply it")
     if options.yes or not can_apply:
         return False
@@ -46,12 +50,13 @@ def _ask(options: argparse.Namespace, pending: str) -> bool:
 
 
 def _deploy_settings(options: argparse.Namespace) -> int:
+    """Run ``deploy --apply-settings`` in this process, and return its exit code."""
     parser = argparse.ArgumentParser()
     deploy.add_to(parser)
     deploy_options = parser.parse_args(["--apply-settings"])
     for name in ("config", "region", "profile", "debug"):
         setattr(deploy_options, name, getattr(options, name))
-    was_asked = not options.apply_settings
-    deploy_options.yes = options.yes or was_asked
+    already_confirmed = not options.apply_settings
+    deploy_options.yes = options.yes or already_confirmed
     with contextlib.redirect_stdout(sys.stderr):  # standard output is for the result of `install`
         return deploy.run(deploy_options)

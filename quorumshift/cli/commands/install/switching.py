@@ -1,4 +1,7 @@
-"""What ``install`` does when a guard goes back to observing, and so loses the right to unlock."""
+"""Switches a guard to observe-only mode.
+
+The update removes the guard's permission to unlock tasks, so ``install`` unlocks them first.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +13,14 @@ from quorumshift.cli.guard_fleet import reader_of
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.install.stacks import StackFailed
 
-_UPDATE_SECONDS = 3 * 3600
-"""Longer than an update of the stack takes."""
+_UNLOCK_SECONDS = 3 * 3600
+"""How long the nodes stay unlocked, which is longer than a stack update takes."""
 
 
 def why_must_guard(service: Service) -> str:
-    """Say why the locks cannot go now; empty: they can."""
-    last = service.executions.latest()
-    if not (reader_of(service).is_deploying() or (last and last.running)):
+    """Return why the guard can't switch to observe-only mode now, or an empty string."""
+    execution = service.executions.latest()
+    if not (reader_of(service).is_deploying() or (execution and execution.running)):
         return ""
     return (
         "Cannot switch to observe-only mode while a deployment is in progress or held. Without "
@@ -28,15 +31,19 @@ def why_must_guard(service: Service) -> str:
 
 @contextlib.contextmanager
 def locks_released(service: Service) -> Iterator[None]:
-    """Unlock all nodes until the stack's update has ended. If that has failed, the guard then locks
-    them again. After an interruption CloudFormation goes on, and so does the unlock."""
-    operator = overruler(service)
-    unlock, _ = operator.planned((), _UPDATE_SECONDS, somebody(), "switching to observe-only mode")
-    tell(f"Unlocked {len(operator.unlock(unlock))} tasks. Deployments are no longer guarded.")
+    """Keep all nodes unlocked while the ``with`` block updates the stack.
+
+    If the update fails, the guard locks them again. After an interruption, CloudFormation continues
+    the update, so the nodes stay unlocked.
+    """
+    overrides = overruler(service)
+    unlock, _ = overrides.planned((), _UNLOCK_SECONDS, somebody(), "switching to observe-only mode")
+    tell(f"Unlocked {len(overrides.unlock(unlock))} tasks. Deployments are no longer guarded.")
     try:
         yield
     except StackFailed:
-        operator.relock(unlock)
+        overrides.relock(unlock)
         raise
-    operator.relock(unlock)
-    operator.forget()
+    # End the override and remove its tags. The guard only observes now, so it locks nothing.
+    overrides.relock(unlock)
+    overrides.forget()

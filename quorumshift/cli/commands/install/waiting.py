@@ -16,7 +16,7 @@ from quorumshift.domain.serialization import get_mapping
 from quorumshift.names import KEEP
 from quorumshift.report.nodes import NodeRow
 
-_PAUSE_SECONDS = 2.0
+_POLL_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +25,7 @@ class ClusterStatus:
 
     nodes: Sequence[NodeRow]
     healthy_voters: Collection[str]
-    """Their addresses."""
+    """The addresses of the healthy voters."""
     is_deploying: bool = False
     error: str = ""
     """Why the cluster couldn't be read."""
@@ -54,8 +54,11 @@ class ClusterStatus:
 def wait_for_cluster(
     service: Service, is_ready: Callable[[ClusterStatus], bool], seconds: float, goal: str
 ) -> ClusterStatus:
-    """Poll until the cluster is ready or the time is up, and return the last status.
-    ``goal`` completes the progress message "Waiting for"."""
+    """Poll until the cluster is ready or ``seconds`` have passed, and return the last status.
+
+    If the cluster isn't ready at first, this invokes the periodic reconciler (``KEEP``) once to
+    lock the voters. ``goal`` completes the progress message "Waiting for".
+    """
     time = clock.SystemClock()
     deadline = time.now() + seconds
     has_reconciled = False
@@ -68,10 +71,11 @@ def wait_for_cluster(
             with contextlib.suppress(ObservationFailed):
                 call(service.client("lambda"), service.names, KEEP, "{}")
             has_reconciled = True
-        time.sleep(_PAUSE_SECONDS)
+        time.sleep(_POLL_SECONDS)
 
 
 def _read_status(service: Service) -> ClusterStatus:
+    """Read the cluster as ``quorumshift status`` does. Its ``trouble`` key holds any read error."""
     status, nodes, deployment = look_at_cluster(service, None)
     healthy = get_mapping(get_mapping(status, "cluster"), "evidence").get("healthy") or ()
     return ClusterStatus(nodes, healthy, bool(deployment), status["trouble"])
