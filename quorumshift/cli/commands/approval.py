@@ -70,10 +70,10 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
         return report_exit(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
     active_id = service.deployments.active()
     if active_id is None or options.deployment not in (None, active_id):
-        text = f"the deployment in progress is {active_id}, not {options.deployment}"
-        return report_exit(
-            command, text if active_id else "no deployment is in progress", ExitCode.REFUSED
-        )
+        text = "no deployment is in progress"
+        if active_id:
+            text = f"the deployment in progress is {active_id}, not {options.deployment}"
+        return report_exit(command, text, ExitCode.REFUSED)
     try:
         approval_point, decision = service.approver.decide(
             active_id,
@@ -93,11 +93,14 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
         "approved": approved,
         "reason": decision.reason,
     }
-    messages = service.messages
-    next_step = (
-        f"next, {messages.after_approval(approval_point)}" if approved else messages.after_rejection
+    if approved:
+        next_step = f"next, {service.messages.after_approval(approval_point)}"
+    else:
+        next_step = service.messages.after_rejection
+    text = (
+        f"Deployment {active_id} was {decision.reason}; {next_step}. Follow it with "
+        "`quorumshift watch`."
     )
-    text = f"Deployment {active_id} was {decision.reason}; {next_step}. Follow it with `quorumshift watch`."
     put(options.output, document, lambda: text)
     return ExitCode.OK
 

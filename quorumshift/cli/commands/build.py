@@ -70,7 +70,7 @@ def _run_synth(options: argparse.Namespace) -> int:
     output = options.output or _DEFAULT_FOLDERS[options.format]
     output_args = ("--format", options.format, "--output", str(output))
     exit_code = run_module("synth", "infra", *config_args, *output_args, *library_args)
-    if exit_code == ExitCode.DEPLOYED:
+    if exit_code == ExitCode.OK:
         for file in files:
             warn_of_open_points(file)
         put_text(f"Generated {output}. {_describe_next_step(options.format, output)}.")
@@ -81,12 +81,11 @@ def warn_of_open_points(file: Path) -> None:
     """Warn if a configuration file still has the ``# TO DO`` comments that ``init`` writes for
     settings that it couldn't work out."""
     lines = enumerate(read_text(file).splitlines(), 1)
-    if line_numbers := [
-        str(number) for number, line in lines if line.lstrip().startswith("# TO DO")
-    ]:
+    line_numbers = [str(number) for number, line in lines if line.lstrip().startswith("# TO DO")]
+    if line_numbers:
         tell(
-            f"Resolve the remaining TO DO comments in {file} (line {and_list(line_numbers)}) before you "
-            "install."
+            f"Resolve the remaining TO DO comments in {file} (line {and_list(line_numbers)}) "
+            "before you install."
         )
 
 

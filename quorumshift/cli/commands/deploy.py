@@ -296,11 +296,9 @@ def _start(
     from quorumshift.cli.preview import DefinitionFile, adapt_request_to_stacks, without_defaults
     from quorumshift.domain.request.containers import PENDING_IMAGE
 
-    file = (
-        DefinitionFile(definition_path, read_definition(definition_path, os.environ))
-        if definition_path
-        else None
-    )
+    file = None
+    if definition_path:
+        file = DefinitionFile(definition_path, read_definition(definition_path, os.environ))
     service.use_deployed_configuration()
     check_wait_until(service, options.wait_until)
     may_reuse_execution = options.execution_name and not options.dry_run
@@ -382,9 +380,8 @@ def _show_preview(
     from quorumshift.cli.preview import gather
 
     parsed = requests.checked(request, service.configuration.deployment)
-    if (
-        approval_point := ASKS.get(options.wait_until)
-    ) and approval_point.name not in parsed.approval:
+    approval_point = ASKS.get(options.wait_until)
+    if approval_point and approval_point.name not in parsed.approval:
         next_step = service.messages.after_approval(approval_point)
         raise InvalidRequest(
             f"--wait-until {options.wait_until}: this deployment does not wait for approval "
@@ -396,11 +393,13 @@ def _show_preview(
         is_rollback = is_rollback_command or parsed.goes_back
         preview = requests.report_drift(preview, service.drift, request, is_rollback=is_rollback)
     if not preview.refusals:
-        version_refusal = requests.adapt_request_to_stacks(service, request)[1]
-        if not file and not (parsed.source or (parsed.image and not parsed.task_definition)):
-            version_refusal = version_refusal or requests.why_not_copied(service, request, preview)
-        if parsed.source and (file or parsed.task_definition):
-            version_refusal = version_refusal or requests.check_source_with_definition(service)
+        _, version_refusal = requests.adapt_request_to_stacks(service, request)
+        has_only_image = parsed.image and not parsed.task_definition
+        may_copy_revision = not (file or parsed.source or has_only_image)
+        if not version_refusal and may_copy_revision:
+            version_refusal = requests.why_not_copied(service, request, preview)
+        if not version_refusal and parsed.source and (file or parsed.task_definition):
+            version_refusal = requests.check_source_with_definition(service)
         preview = replace(preview, refusals=(version_refusal,) if version_refusal else ())
     if is_rollback_command and preview.steps and (minutes := preview.steps[-1].minute):
         hint = f"shifting traffic back takes {minutes} min; add --now to shift it all at once"
@@ -435,9 +434,10 @@ def _confirm_start(
             command, f"deployment not started: {preview.refusals[0]}", ExitCode.REFUSED
         )
     if options.dry_run:
-        return report_exit(command, "dry run complete; nothing was started", ExitCode.DEPLOYED)
+        return report_exit(command, "dry run complete; nothing was started", ExitCode.OK)
     risk = " with all alarms ignored" if unwatched else ""
-    risk = ", even though it cannot be undone" if preview.irreversible else risk
+    if preview.irreversible:
+        risk = ", even though it cannot be undone"
     kind = "rollback" if command == "rollback" else "deployment"
     action = "Stop the current deployment and start" if preview.replaces else "Start"
     if options.yes or confirmed(f"{action} this {kind}{risk}? [y/N] "):

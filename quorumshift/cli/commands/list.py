@@ -52,7 +52,8 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.domain.serialization import to_json
     from quorumshift.names import Names
 
-    names, lock = Names("quorumshift"), threading.Lock()
+    names = Names("quorumshift")  # a placeholder, since this command has no configuration
+    lock = threading.Lock()
     account = Account(names, options.region, options.profile)
     cached_client = functools.cache(lambda service: account.client(service, _READ_TIMEOUT_SECONDS))
 
@@ -70,7 +71,8 @@ def _run(options: argparse.Namespace) -> int:
                 "Searching for unguarded clusters. This can take over a minute in a large "
                 "account..."
             )
-    unguarded, search_error = [], ""
+    unguarded = []
+    search_error = ""
     try:
         with readable_errors(names):
             unguarded = find_unguarded(PacedEcs(client("ecs"), SystemClock()), guards)
@@ -116,18 +118,16 @@ def _format_guards(region: str, rows: Sequence[GuardRow]) -> str:
         for line, row in zip(row_lines, rows, strict=True):
             lines += [line, *wrap_with_prefix("  in ", row.cluster)]
     for row in rows:
-        lines += wrap_with_prefix(f"{row.guard}: ", NOT_GUARDED) if row.phase == OBSERVING else ()
-    lines += (
-        line
-        for row in rows
-        if row.trouble
-        for line in wrap_with_prefix(f"{row.guard}: ", row.trouble)
-    )
-    for row in (row for row in rows if row.reported):
-        status_command = f"`quorumshift status --guard {row.guard} --region {region}`"
-        lines += wrap_with_prefix(
-            f"{row.guard}: ", f"open alerts: {', '.join(row.reported)}; see {status_command}"
-        )
+        if row.phase == OBSERVING:
+            lines += wrap_with_prefix(f"{row.guard}: ", NOT_GUARDED)
+    for row in rows:
+        if row.trouble:
+            lines += wrap_with_prefix(f"{row.guard}: ", row.trouble)
+    for row in rows:
+        if row.reported:
+            status_command = f"`quorumshift status --guard {row.guard} --region {region}`"
+            alerts = f"open alerts: {', '.join(row.reported)}; see {status_command}"
+            lines += wrap_with_prefix(f"{row.guard}: ", alerts)
     return "\n".join(lines)
 
 

@@ -163,13 +163,13 @@ def _run(options: argparse.Namespace) -> int:
             "manual", f"unknown page {page_name!r}; choose from {', '.join(files)}", ExitCode.USAGE
         )
     text = files[page_name].read_text(encoding="utf-8")
-    if anchor and anchor not in (page_sections := sections(text)):
-        return report_exit(
-            "manual",
-            f"unknown section {anchor!r}; choose from {', '.join(page_sections)}",
-            ExitCode.USAGE,
-        )
-    put_out((sections(text)[anchor] if anchor else text).rstrip())
+    if anchor:
+        page_sections = sections(text)
+        if anchor not in page_sections:
+            message = f"unknown section {anchor!r}; choose from {', '.join(page_sections)}"
+            return report_exit("manual", message, ExitCode.USAGE)
+        text = page_sections[anchor]
+    put_out(text.rstrip())
     return ExitCode.OK
 
 
@@ -214,22 +214,16 @@ def sections(page: str) -> dict[str, str]:
     """Map each Markdown heading's anchor to its section, which runs up to the next heading of the
     same or a higher level. Lines in code blocks don't count as headings."""
     code_blocks = [block.span() for block in re.finditer(r"^```.*?^```", page, re.M | re.S)]
-    matches = re.finditer(r"^(#+) (.*)$", page, re.M)
+    matches = re.finditer(r"^(?P<level>#+) (?P<title>.*)$", page, re.M)
     headings = [
         match
         for match in matches
         if not any(start < match.start() < end for start, end in code_blocks)
     ]
-
-    def text(heading: re.Match[str]) -> str:
-        section_ends = (
-            match
-            for match in headings
-            if match.start() > heading.start() and match[1] <= heading[1]
-        )
-        return page[heading.start() : next((match.start() for match in section_ends), len(page))]
-
-    return {
-        re.sub(r"[^\w -]", "", match[2]).lower().replace(" ", "-"): text(match)
-        for match in headings
-    }
+    by_anchor = {}
+    for index, heading in enumerate(headings):
+        level = len(heading["level"])
+        ends = (later.start() for later in headings[index + 1 :] if len(later["level"]) <= level)
+        anchor = re.sub(r"[^\w -]", "", heading["title"]).lower().replace(" ", "-")
+        by_anchor[anchor] = page[heading.start() : next(ends, len(page))]
+    return by_anchor

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 _DEFAULT_UNLOCK_SECONDS = 3600
 _MAX_UNLOCK_SECONDS = 48 * 3600
+_READ_TIMEOUT_SECONDS = 10
 
 
 def overruler(service: Service) -> Overruler:
@@ -35,7 +36,8 @@ def overruler(service: Service) -> Overruler:
             "`quorumshift stop`"
         )
     deployments = cast(RollingDeployments, service.deployments)
-    lambda_client, reconciler_name = service.client("lambda", 10), service.names.function(RECONCILE)
+    lambda_client = service.client("lambda", _READ_TIMEOUT_SECONDS)
+    reconciler_name = service.names.function(RECONCILE)
     return Overruler(deployments, lambda_client, reconciler_name, tell)
 
 
@@ -106,7 +108,8 @@ def _run_unlock(service: Service, options: argparse.Namespace) -> int:
             "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
         )
     overrides = overruler(service)
-    initiator, reason = first_line(options.initiator or somebody()), first_line(options.reason)
+    initiator = first_line(options.initiator or somebody())
+    reason = first_line(options.reason)
     unlock, risk = overrides.planned(options.nodes, options.seconds, initiator, reason)
     tell(risk)
     if not options.yes and not confirmed(f"Unlock {unlock.nodes}? [y/N] "):
@@ -139,14 +142,13 @@ def _run_pause(service: Service, options: argparse.Namespace) -> int:
     overrides = overruler(service)
     initiator = first_line(options.initiator or somebody())
     reason = first_line(options.reason)
-    if not (
-        (record := overrides.unfinished())
-        and overrides.pause(record, f"{initiator} ({reason})" if reason else initiator)
-    ):
-        reason = (
+    paused_by = f"{initiator} ({reason})" if reason else initiator
+    record = overrides.unfinished()
+    if not (record and overrides.pause(record, paused_by)):
+        text = (
             "no deployment is rolling out, so there is nothing to pause; see `quorumshift status`"
         )
-        return report_exit("pause", reason, ExitCode.REFUSED)
+        return report_exit("pause", text, ExitCode.REFUSED)
     service.views.log_overruling("pause", record.id, initiator, reason)
     text = (
         f"Deployment {record.id} will pause before the next node. To continue, run "

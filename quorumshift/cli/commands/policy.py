@@ -58,7 +58,8 @@ def _print_selftest_policy(options: argparse.Namespace) -> int:
     account = Account(Names(SELFTEST), options.region, options.profile)
     if not account.region:
         raise InvalidRequest("no AWS region is set. Pass --region or set AWS_REGION")
-    return _print_policy(selftest_policy(account.arn("", "")), options)
+    account_arn = account.arn("", "")  # has only the partition, region and account ID
+    return _print_policy(selftest_policy(account_arn), options)
 
 
 def _print_guard_policy(service: Service, options: argparse.Namespace) -> int:
@@ -88,11 +89,9 @@ def _print_policy(policy: dict[str, Any], options: argparse.Namespace) -> int:
     if options.part is None:
         put_out(as_json(policy))
         if len(parts) > 1:
-            inline_hint = (
-                (" You can also attach the whole policy to a role as an inline policy.")
-                if size(policy) <= INLINE
-                else ""
-            )
+            inline_hint = ""
+            if size(policy) <= INLINE:
+                inline_hint = " You can also attach the whole policy to a role as an inline policy."
             _print_note(
                 f"This policy has {size(policy):,} characters, and the limit for a managed policy "
                 f"is {MANAGED:,}. Print it in parts with --part 1 to --part {len(parts)}, and "
@@ -123,14 +122,13 @@ def _look_up_resources(service: Service, kind: str) -> LookedUp:
                 return of_services(service.client("ecs"), service.configuration)
             return of_stack(service.client("cloudformation"), service.names.stack)
     except ObservationFailed as error:
-        resources = (
-            ("the log groups and task definition families")
-            if kind == ON_CALL
-            else ("the installed guard's KMS key")
-        )
+        if kind == ON_CALL:
+            resources = "the log groups and task definition families"
+        else:
+            resources = "the installed guard's KMS key"
         _print_note(
-            f"Could not look up {resources} for this policy: {error}. Fix the error, then print the "
-            "policy again."
+            f"Could not look up {resources} for this policy: {error}. Fix the error, then print "
+            "the policy again."
         )
         return LookedUp()
 

@@ -68,8 +68,8 @@ def _add_connection_options(command: Any) -> None:
         choices=tuple(_list_checkable_kinds()),
         default=registry.OWN_RAFT,
         metavar="NAME",
-        help=f"the type of server: {', '.join(_list_checkable_kinds())} (default: %(default)s, the API defined in "
-        "docs/raft-over-http.yaml)",
+        help=f"the type of server: {', '.join(_list_checkable_kinds())} (default: %(default)s, the "
+        "API defined in docs/raft-over-http.yaml)",
     )
     command.add_argument(
         "--without",
@@ -164,7 +164,8 @@ def _run(options: argparse.Namespace) -> int:
     _validate_options(options)
     nodes = read_nodes(options.nodes, options.spare)
     kind = registry.server_kind(options.dialect)
-    access, interrupted = _build_access(options, nodes), threading.Event()
+    access = _build_access(options, nodes)
+    interrupted = threading.Event()
     if not (groups := kind.own_raft_check(options, nodes, access)):
         raft, api = kind.raft_check(options, nodes, access)
         policy = Policy(settle_deadline_seconds=options.patience)

@@ -113,7 +113,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             "cannot use --snapshot, because either a voter still has its data or the installed "
             "guard is too old. Omit --snapshot to see the recovery plan"
         )
-    if snapshots and (chosen := result.plan.snapshot) and chosen in snapshots:
+    chosen = result.plan.snapshot
+    if snapshots and chosen and chosen in snapshots:  # add its warnings to the possible losses
         costs = (*result.plan.costs, *cautions(chosen, snapshots))
         result = replace(result, plan=replace(result.plan, costs=costs))
     if (refusal := _confirm_recovery(service.names.root, result.plan, options)) is not None:
@@ -195,7 +196,8 @@ def _perform_recovery(
     duration = "up to 15 minutes" if plan.snapshot else "about a minute"
     target = plan.address or "the service"
     tell(
-        f"Rechecking the cluster twice, then restarting {target} as a new cluster. This takes {duration}."
+        f"Rechecking the cluster twice, then restarting {target} as a new cluster. This takes "
+        f"{duration}."
     )
     try:
         result = function.recover(plan.way)
@@ -220,11 +222,9 @@ def _confirm_recovery(
 
     tell(recovery_page(plan))
     if options.confirm is not None:
-        return (
-            None
-            if options.confirm == service_name
-            else f"--confirm must match the service name {service_name}, not {options.confirm}"
-        )
+        if options.confirm != service_name:
+            return f"--confirm must match the service name {service_name}, not {options.confirm}"
+        return None
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         return f"cannot ask for confirmation without a terminal; add --confirm {service_name}"
     method = "from the snapshot" if plan.snapshot else "as a single-node cluster"
@@ -232,11 +232,9 @@ def _confirm_recovery(
     if not confirmed(f"Start {target}? [y/N] "):
         return "cancelled at the prompt"
     tell("This cannot be undone. Type the service name to continue:")
-    return (
-        None
-        if sys.stdin.readline().strip() == service_name
-        else f"the name you typed does not match {service_name}"
-    )
+    if sys.stdin.readline().strip() != service_name:
+        return f"the name you typed does not match {service_name}"
+    return None
 
 
 def _print_result(options: argparse.Namespace, result: Recovered) -> None:

@@ -98,16 +98,16 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     """
     from quorumshift.cli.preview import checked, ringing
 
-    rolling, deployment_config = service.node_by_node, service.configuration.deployment
+    rolling = service.node_by_node
+    deployment_config = service.configuration.deployment
     if rolling is None:
         raise InvalidRequest(
             "this command applies only to rolling deployments, and this service uses blue/green. "
             "If a deployment is waiting for approval, run `quorumshift approve`"
         )
     overrides = overruler(service)
-    if not (options.skip or options.accept_cluster) and (
-        message := _end_unlock_or_pause(service, overrides, options)
-    ):
+    is_plain_resume = not (options.skip or options.accept_cluster)
+    if is_plain_resume and (message := _end_unlock_or_pause(service, overrides, options)):
         return _report_success(service, options, message)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise InvalidRequest(
@@ -120,7 +120,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if options.override_freeze is not None:
         request["overrideFreeze"] = options.override_freeze
     checked(request, deployment_config)  # raises if the request is invalid
-    if (hold := rolling.hold()) is None and options.skip:
+    hold = rolling.hold()
+    if hold is None and options.skip:
         return _skip_rule(service, overrides, Rule(options.skip), options)
     if hold is None:
         return _refuse("no deployment is held. Run `quorumshift status` to see the current state")
@@ -131,7 +132,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     )
     if freeze_reason and not options.override_freeze:
         return _refuse(f"{freeze_reason}; to continue anyway, add --override-freeze WHY")
-    tell(f"Deployment {hold.deployment} is held: {hold.cause}. {rolling.serving()[1]}.")
+    _, running_versions = rolling.serving()
+    tell(f"Deployment {hold.deployment} is held: {hold.cause}. {running_versions}.")
     # If only a freeze held the deployment, firing alarms aren't ignored.
     if not hold.frozen and (alarms := [alarm.name for alarm in ringing(service)]):
         tell(f"These alarms are already firing and will be ignored: {', '.join(alarms)}.")
@@ -147,7 +149,9 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if options.skip and (record := overrides.unfinished()):
         overrides.skip(record, Rule(options.skip))
         _log_override(service, options, f"skip {options.skip}", record.id)
-    description = f"resumes {hold.deployment}{options.reason and f': {options.reason}'}"
+    description = f"resumes {hold.deployment}"
+    if options.reason:
+        description += f": {options.reason}"
     request |= {"follow": True, "description": first_line(description)}
     request["irreversible"] = hold.irreversible
     return launch(COMMAND, service, default_name(datetime.now(UTC), initiator), request, options)
@@ -176,7 +180,8 @@ def _end_unlock_or_pause(
             "`quorumshift status`."
         )
     # The record stores who paused the deployment, so an empty string clears the pause.
-    if (record := overrides.unfinished()) and record.paused and overrides.pause(record, ""):
+    record = overrides.unfinished()
+    if record and record.paused and overrides.pause(record, ""):
         _log_override(service, options, "resume", record.id)
         return f"Deployment {record.id} resumed. Follow it with `quorumshift watch`."
     return ""

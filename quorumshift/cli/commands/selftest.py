@@ -157,7 +157,8 @@ def _confirm_and_test(account: Account, names: RunNames, options: argparse.Names
     if not (options.yes or confirmed("Run the test? [y/N] ")):
         return report_exit(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
 
-    clock, progress = SystemClock(), _build_progress_printer()
+    clock = SystemClock()
+    progress = _build_progress_printer()
     profile_args = ["--profile", options.profile] if options.profile else []
     account_args = ["--region", account.region, *profile_args]
     result = Selftest(

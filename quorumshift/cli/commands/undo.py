@@ -77,16 +77,12 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.serialization import to_json
     from quorumshift.usecases.stopping import StopEffect
 
-    selected, rolling = service.execution(options.execution), service.node_by_node
-    execution = selected
-    if (
-        rolling
-        and not selected.running
-        and (hold := rolling.hold())
-        and options.execution == "latest"
-    ):
+    execution = service.execution(options.execution)
+    rolling = service.node_by_node
+    hold = rolling.hold() if rolling and not execution.running else None
+    if rolling and hold and options.execution == "latest":
         # Stop the held deployment. Any executions after its own were refused.
-        execution = rolling.execution_of(hold) or selected
+        execution = rolling.execution_of(hold) or execution
     stopper = service.stopping(tell, options.initiator, options.reason)
     result = _warn_if_still_deploying(service, stopper.stop(execution))
     execution = service.executions.describe(execution.id)
@@ -152,8 +148,8 @@ def _warn_if_still_deploying(service: Service, result: StopResult) -> StopResult
     if hold := service.views.hold():
         return replace(result, text=f"{result.text}. However, {hold.sentence}")
     text = (
-        f"{result.text}. Deployment {active_id} is still in progress. To stop it, pass its execution "
-        "name from `quorumshift history`, or use the AWS console if it has no execution"
+        f"{result.text}. Deployment {active_id} is still in progress. To stop it, pass its "
+        "execution name from `quorumshift history`, or use the AWS console if it has no execution"
     )
     return replace(result, text=text)
 

@@ -114,7 +114,8 @@ def follow(
     ``from_now`` skips past entries. Ctrl-C leaves the deployment running, and prints how to stop
     it.
     """
-    timeline, name = Timeline(), execution.name
+    timeline = Timeline()
+    name = execution.name
     still_running_note = (
         f"the deployment is still running. Follow it with `quorumshift watch {name}`, or stop it "
         f"with `quorumshift stop {name}`"
@@ -200,11 +201,13 @@ class _LineView:
     def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
         from quorumshift.report.record import clock, line, worth_a_line
 
-        for entry in () if self._silent else worth_a_line(told):
+        if self._silent:
+            self._silent = False
+            return
+        for entry in worth_a_line(told):
             if entry.kind == "outcome" and not self._show_result:
                 continue
             tell(log_line(f"{clock(entry.at - execution.started):>8}  ", line(entry), sys.stderr))
-        self._silent = False
 
     def complain(self, text: str) -> None:
         tell(text)
@@ -214,7 +217,8 @@ class _TerminalAndWebView:
     """A view that forwards each update to a terminal view and to the ``--web`` page."""
 
     def __init__(self, view: _View, page: WebView) -> None:
-        self._view, self._page = view, page
+        self._view = view
+        self._page = page
 
     def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
         self._view.show(execution, timeline, told)
@@ -284,17 +288,18 @@ def _to_the_end(
     After ``timeout`` seconds, return ``execution`` as it was passed in. Raises ``Transient`` if AWS
     stays unreachable.
     """
-    last_event_number, last_response_at = 0, time.monotonic()
+    last_event_number = 0
+    last_response_at = time.monotonic()
     deadline = last_response_at + (timeout or float("inf"))
     while True:
         try:
             # Read the status first, so that a finished execution's history is complete.
             current = service.executions.describe(execution.id)
             events = service.executions.history(execution.id, last_event_number)
-            last_event_number = events[-1].number if events else last_event_number
-            view.show(
-                current, timeline, [entry for event in events for entry in timeline.take(event)]
-            )
+            if events:
+                last_event_number = events[-1].number
+            entries = [entry for event in events for entry in timeline.take(event)]
+            view.show(current, timeline, entries)
         except Transient as error:
             if time.monotonic() - last_response_at >= PATIENCE_SECONDS:
                 raise

@@ -74,7 +74,8 @@ class _Installation:
         failed_creations = creation.read_failed_creations(installer.stacks, self._installed)
         new_stacks = [stack for stack in stacks if not self._installed.find_working(stack.name)]
         obstacles = creation.check_names(self._service.account, new_stacks, failed_creations)
-        if obstacles := obstacles + self._check_dashboard():
+        obstacles = obstacles + self._check_dashboard()
+        if obstacles:
             return installer.refuse(obstacles)
         return self._change_stacks(stacks, failed_creations)
 
@@ -190,7 +191,8 @@ class _Installation:
         return self._installer.ask("Create the stacks?")
 
     def _apply_plan(self, plan: Prepared) -> None:
-        """Create or update one stack. Raises ``StackFailed``, also if a deployment has started."""
+        """Create or update one stack. Raises ``StackFailed`` if that fails, or if a deployment has
+        started in the meantime."""
         installer = self._installer
         if obstacles := self._check_no_deployment():
             raise StackFailed(f"stopped before stack {plan.stack.name}. {obstacles[0].reason}")

@@ -99,7 +99,8 @@ class _Removal:
         return self._installed.owns_service and bool(self._service.configuration.raft.snapshot_days)
 
     def _list_obstacles(self) -> list[Obstacle]:
-        installed, account = self._installed, self._service.account
+        installed = self._installed
+        account = self._service.account
         obstacles = []
         if installed.owns_service and self._options.delete_service is None:
             reason = (

@@ -45,7 +45,7 @@ class GuardInstaller(Installer):
 
     def __init__(self, command: str, service: Service) -> None:
         super().__init__(command, service)
-        self.guard = service.names.stack
+        self.stack_name = service.names.stack
         installed_config = configuration_of(service.installed)
         self.changed_keys = changed_keys(installed_config, service.configuration)
         was_observe_only = bool(installed_config and installed_config.deployment.observe_only)
@@ -79,7 +79,7 @@ class GuardInstaller(Installer):
 def install(service: Service) -> int:
     """Install or update the guard, and return the exit code."""
     installer = GuardInstaller("install", service)
-    stack = installer.find(installer.guard)
+    stack = installer.find(installer.stack_name)
     guard = installer.read_guard(stack)
     warn_of_open_points(service.options.config)
     if refusal := _find_refusal(installer, guard, has_stack=bool(stack)):
@@ -91,9 +91,9 @@ def install(service: Service) -> int:
     ending, changes, reason = _change_stacks(installer, stacks, stack if guard else None)
     if ending not in (StackEnding.DONE, StackEnding.UNCHANGED):
         return installer.end(ending, changes, reason or "Nothing was changed.")
-    return (_finish_observe_only if installer.observes else _finish_guarded)(
-        installer, ending, changes
-    )
+    if installer.observes:
+        return _finish_observe_only(installer, ending, changes)
+    return _finish_guarded(installer, ending, changes)
 
 
 def _find_refusal(
@@ -122,7 +122,8 @@ def _find_retained_log_group(installer: GuardInstaller, guard_stack: Existing | 
     resources = installer.stacks.resources(guard_stack) if guard_stack and guard_stack.works else ()
     if any(entry.resource.startswith("Evidence") for entry in resources):
         return ""
-    name, logs = installer.service.settings.evidence_group, installer.service.client("logs")
+    name = installer.service.settings.evidence_group
+    logs = installer.service.client("logs")
     log_groups = paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=name)
     return name if any(group["logGroupName"] == name for group in log_groups) else ""
 
@@ -156,7 +157,7 @@ def _change_stacks(
     Returns the outcome, the resource changes, and any message about a refusal or rollback.
     """
 
-    def look() -> ClusterObservation:
+    def observe_cluster() -> ClusterObservation:
         return installer.service.observe.look(None).cluster
 
     packages_before = installer.bucket.keys()
@@ -167,35 +168,37 @@ def _change_stacks(
         )
         plans = [plan for plan in all_plans if plan]
         changes = [change for plan in plans for change in plan.changes]
-        if ending := installer.preview_and_ask(changes) if plans else StackEnding.UNCHANGED:
+        ending = installer.preview_and_ask(changes) if plans else StackEnding.UNCHANGED
+        if ending:
             installer.bucket.keep_only(packages_before)
             return ending, changes, ""
-        reachable_tasks = (
-            reachability.reached(look) if guard_stack and not installer.options.force else set()
-        )
-        existing_stacks = (installer.find(plan.stack.name) for plan in plans if reachable_tasks)
-        previous_stacks = [installer.stacks.as_it_is(plan) for plan in existing_stacks if plan]
+        may_roll_back = guard_stack and not installer.options.force
+        reachable_tasks = reachability.reached(observe_cluster) if may_roll_back else set()
+        previous_stacks = []
+        if reachable_tasks:  # save the current templates, for a rollback
+            existing = (installer.find(plan.stack.name) for plan in plans)
+            previous_stacks = [installer.stacks.as_it_is(stack) for stack in existing if stack]
         if not guard_stack:  # an interrupted `uninstall` may have left unlock tags
             overruler(installer.service).forget()
-        elif installer.starts_guarding and (
-            unlock := overruler(installer.service).deployments.unlock_now()
-        ):
-            overruler(installer.service).relock(unlock)  # left over from the switch to observe-only
+        elif installer.starts_guarding:  # end any unlock left from the switch to observe-only mode
+            if unlock := overruler(installer.service).deployments.unlock_now():
+                overruler(installer.service).relock(unlock)
         elif installer.stops_guarding:
             if refusal := why_must_guard(installer.service):  # recheck after the prompt
                 installer.bucket.keep_only(packages_before)
                 return StackEnding.REFUSED, changes, f"Nothing was installed. {refusal}"
             cleanup.enter_context(locks_released(installer.service))
         try:
-            for existing in plans:
-                installer.apply(existing)
+            for plan in plans:
+                installer.apply(plan)
         except StackFailed:
             if not any(installer.stacks.find(stack.name) for stack in stacks):
                 installer.bucket.keep_only(None)
             raise
-    if reason := reachable_tasks and reachability.why_unreached(
-        look, reachable_tasks, clock.SystemClock()
-    ):
+    reason = ""
+    if reachable_tasks:
+        reason = reachability.why_unreached(observe_cluster, reachable_tasks, clock.SystemClock())
+    if reason:
         tell(f"Rolling back the update because {reason}.")
         for stack in reversed(previous_stacks):
             with installer.stacks.prepared(stack, installer.find(stack.name)) as rollback:
@@ -204,11 +207,7 @@ def _change_stacks(
         advice = (
             "Check raft.port, raft.secret and [adopt]. To apply the update anyway, add --force."
         )
-        return (
-            StackEnding.UNDONE,
-            changes,
-            (f"The update was rolled back because {reason}. {advice}"),
-        )
+        return StackEnding.UNDONE, changes, f"The update was rolled back because {reason}. {advice}"
     installer.bucket.keep_only([name for stack in stacks for name in stack.objects])
     return StackEnding.DONE, changes, ""
 
@@ -254,14 +253,14 @@ def uninstall(service: Service) -> int:
     This is refused while a deployment is unfinished, because ECS would then stop the old voters.
     """
     installer = GuardInstaller("uninstall", service)
-    if (guard_stack := installer.find(installer.guard)) is None:
+    if (guard_stack := installer.find(installer.stack_name)) is None:
         if not installer.options.dry_run:
             installer.bucket.keep_only(None)
         return installer.end(
             StackEnding.UNCHANGED,
             (),
-            f"Nothing to uninstall: stack {installer.guard} doesn't exist in this account and "
-            "region.",
+            f"Nothing to uninstall: stack {installer.stack_name} doesn't exist in this account "
+            "and region.",
         )
     try:
         with readable_errors(Names(installer.name)):
@@ -269,12 +268,11 @@ def uninstall(service: Service) -> int:
     except ObservationFailed as error:  # an earlier release's IAM policy doesn't allow the call
         tell(f"Could not determine which tool manages stack {guard_stack.name}: {error}")
     changes = installer.stacks.resources(guard_stack)
-    # Also after the question, which may have taken long.
-    if not (refusal := installer.service.views.why_needed()) and (
-        ending := installer.preview_and_ask(changes)
-    ):
+    if refusal := installer.service.views.why_needed():
+        return installer.end(StackEnding.REFUSED, (), refusal)
+    if ending := installer.preview_and_ask(changes):
         return installer.end(ending, changes, "Nothing was changed.")
-    if refusal := refusal or installer.service.views.why_needed():
+    if refusal := installer.service.views.why_needed():  # the prompt may have taken a long time
         return installer.end(StackEnding.REFUSED, (), refusal)
     if not installer.observes:
         tell(overruler(installer.service).unlock_for_removal(somebody()))

@@ -33,32 +33,28 @@ def find_conflicts(
 def run_doctor(service: Service, *, updates: bool) -> str:
     """Print ``doctor``'s failures and warnings, and return any reason to refuse. An update is
     never refused, because it may be the fix."""
-    groups, skipped = doctor.diagnosis(service), service.options.skip_check or ()
+    groups = doctor.diagnosis(service)
+    skipped = service.options.skip_check or ()
     checks = {name_of(check): check for group in groups for check in group.checks}
     tell(troubles(groups))
     blockers, risks = failures(groups, skipped, observes=bool(service.settings.observe_only))
     if blockers and not updates:
         skip_options = " ".join(f"--skip-check {shlex.quote(title)}" for title in blockers)
         return (
-            f"Fix the failed checks that the guard depends on: {and_list(blockers)}. To override an "
-            f"incorrect result, add {skip_options}"
+            f"Fix the failed checks that the guard depends on: {and_list(blockers)}. To override "
+            f"an incorrect result, add {skip_options}"
         )
     if risks:
         risk_list = and_list([*dict.fromkeys(risks)])
-        advice = "" if service.settings.observe_only else (" Fix them once the guard is installed.")
+        advice = "" if service.settings.observe_only else " Fix them once the guard is installed."
         tell(
             "These failed checks put the cluster at risk, but don't block installation: "
             f"{risk_list}.{advice}"
         )
-    notifications, subscription_check = (
-        service.configuration.notifications,
-        checks.get("subscriptions"),
-    )
-    if not (
-        notifications.email
-        or notifications.slack_secret
-        or (subscription_check and subscription_check.state is CheckState.OK)
-    ):
+    notifications = service.configuration.notifications
+    subscription_check = checks.get("subscriptions")
+    has_subscribers = subscription_check and subscription_check.state is CheckState.OK
+    if not (notifications.email or notifications.slack_secret or has_subscribers):
         tell(
             "No one will receive the guard's notifications. Set notifications.email or "
             "slack_secret."
