@@ -1,6 +1,6 @@
-"""Finds a service's snapshots, and the steps that restore one by hand.
+"""Lists a service's snapshots, and builds the steps for restoring one by hand.
 
-It lists the bucket itself, so that a snapshot is found also while no function runs.
+The CLI reads the S3 bucket directly, so that this works even while the Lambda functions are down.
 """
 
 from __future__ import annotations
@@ -28,29 +28,37 @@ from quorumshift.states import SAVE_SNAPSHOT
 if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
 
-_READ_SECONDS = 5
+_READ_TIMEOUT_SECONDS = 5
 
 
 def snapshots_of(service: Service) -> Sequence[SavedSnapshot] | None:
-    """Return them, newest first. ``None``: AWS has not told, and the operator was told why."""
+    """Return the snapshots, newest first. If they can't be listed, print why and return
+    ``None``."""
     return _read_bucket(service)[0]
 
 
 def _read_bucket(service: Service) -> tuple[Sequence[SavedSnapshot] | None, bool]:
-    """Return the snapshots, and whether the deployed stacks save one daily. The local
-    ``quorumshift.toml`` may be ahead of them."""
+    """Return the snapshots, and whether the deployed stacks save one daily.
+
+    The settings come from the deployed Lambda function, because the local ``quorumshift.toml`` may
+    be newer. On an error, this prints the reason and returns ``None`` for the snapshots.
+    """
     name = service.names.function(SAVE_SNAPSHOT)
     try:
         with readable_errors(service.names):
-            function = service.client("lambda", _READ_SECONDS).get_function(FunctionName=name)
+            function = service.client("lambda", _READ_TIMEOUT_SECONDS).get_function(
+                FunctionName=name
+            )
             variables = function["Configuration"].get("Environment", {}).get("Variables", {})
             if not (bucket := variables.get(f"{PREFIX}SNAPSHOTS")):
                 raise ObservationFailed(
                     f"cannot read the environment variables of Lambda function {name}"
                 )
             try:
-                saved = SnapshotBucket(service.client("s3", _READ_SECONDS), bucket).newest_first()
-            except SnapshotFailed as error:  # its advice is for a function
+                saved = SnapshotBucket(
+                    service.client("s3", _READ_TIMEOUT_SECONDS), bucket
+                ).newest_first()
+            except SnapshotFailed as error:  # its message is about the Lambda function's access
                 raise ObservationFailed(
                     f"s3://{bucket}: {error.__cause__}; you need s3:ListBucket on this bucket"
                 ) from error
@@ -61,7 +69,7 @@ def _read_bucket(service: Service) -> tuple[Sequence[SavedSnapshot] | None, bool
 
 
 def snapshot_status(service: Service) -> SnapshotStatus | None:
-    """Return what ``status`` shows; ``None``: none are saved, or they are not known."""
+    """Summarise the snapshots for ``status``, or return ``None`` if they're off or unreadable."""
     if not service.configuration.raft.snapshot_days:
         return None
     snapshots, is_daily = _read_bucket(service)
@@ -73,54 +81,60 @@ def snapshot_status(service: Service) -> SnapshotStatus | None:
     if not is_daily:
         return SnapshotStatus(False, newest, age, "", ())
     failure = ""
-    with contextlib.suppress(QuorumshiftError), readable_errors(service.names):  # the age will do
+    # If the cause of a failure can't be read, the snapshot's age is enough.
+    with contextlib.suppress(QuorumshiftError), readable_errors(service.names):
         if service.configuration.layout.has_load_balancer:
             failure = service.backup_log.describe_failure()
-        elif last := _guard(service).store.named(Journal.BACKUP).read():
-            failure = why_missing(last, now)
+        elif last_backup := _get_rolling_deployments(service).store.named(Journal.BACKUP).read():
+            failure = why_missing(last_backup, now)
     return SnapshotStatus(True, newest, age, failure, tuple(last_before_losses(snapshots)))
 
 
 def restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep, ...]:
-    """Return the server's own steps, between the download and the guard's acceptance."""
+    """Return the manual steps that download a snapshot and restore the cluster from it.
+
+    A guarded cluster gets its server's own steps, followed by accepting the restored cluster. For
+    blue/green, the steps refer to the manual.
+    """
     names, services = service.names, service.settings.ecs_services
-    account = ["--region", service.account.region]
+    account_options = ["--region", service.account.region]
     if service.options.profile:
-        account += ["--profile", service.options.profile]
+        account_options += ["--profile", service.options.profile]
 
-    def aws(*words: str) -> str:
-        return shlex.join(["aws", *words, *account])
+    def aws_command(*words: str) -> str:
+        return shlex.join(["aws", *words, *account_options])
 
-    def ours(line: str) -> str:
-        return shlex.join(["quorumshift", *line.split(), "--guard", names.root, *account])
+    def quorumshift_command(line: str) -> str:
+        return shlex.join(["quorumshift", *line.split(), "--guard", names.root, *account_options])
 
-    def if_guarded(line: str) -> tuple[str, ...]:
-        return () if service.settings.observe_only else (ours(line),)
+    def commands_if_guarded(line: str) -> tuple[str, ...]:
+        return () if service.settings.observe_only else (quorumshift_command(line),)
 
-    def scale(count: int) -> tuple[str, ...]:
+    def scale_commands(count: int) -> tuple[str, ...]:
         cluster = ("--cluster", names.cluster)
         change = ("--desired-count", str(count), "--query", "service.desiredCount")
         return (
             *(
-                aws("ecs", "update-service", *cluster, "--service", name, *change)
+                aws_command("ecs", "update-service", *cluster, "--service", name, *change)
                 for name in services
             ),
-            aws("ecs", "wait", "services-stable", *cluster, "--services", *services),
+            aws_command("ecs", "wait", "services-stable", *cluster, "--services", *services),
         )
 
     download = ManualStep(
         "Download the snapshot. You need s3:GetObject, which the on-call policy doesn't grant.",
-        (aws("s3", "cp", snapshot.location, FILE),),
+        (aws_command("s3", "cp", snapshot.location, FILE),),
     )
-    if service.configuration.layout.has_load_balancer:  # the servers' steps need a guard
+    if service.configuration.layout.has_load_balancer:  # blue/green; the steps below need a guard
         manual = ("quorumshift manual recovery#by-hand",)
         return download, ManualStep("Restore it with your server's own tools.", manual)
     target = Target(
-        _static_containers(service),
+        _read_static_containers(service),
         stop=ManualStep(
-            "Stop all nodes.", (*if_guarded("unlock --all --reason restore --yes"), *scale(0))
+            "Stop all nodes.",
+            (*commands_if_guarded("unlock --all --reason restore --yes"), *scale_commands(0)),
         ),
-        start=ManualStep("Start all nodes.", (*scale(1), *if_guarded("resume"))),
+        start=ManualStep("Start all nodes.", (*scale_commands(1), *commands_if_guarded("resume"))),
         stamp=stamp(service.clock.now()),
     )
     return (
@@ -128,20 +142,27 @@ def restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep
         *import_module(f"{SERVERS[service.settings.dialect]}.restore").steps(target),
         ManualStep(
             "Check the restored data, then run the following to finish.",
-            (*if_guarded("resume --accept-cluster --yes"), ours("verify")),
+            (*commands_if_guarded("resume --accept-cluster --yes"), quorumshift_command("verify")),
         ),
     )
 
 
-def _static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
-    """Return the server's container in the revision that each static node would start with."""
+def _read_static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
+    """Map each node's ECS service to the server container that its next task would run.
+
+    The result is empty with managed membership.
+    """
     containers = {}
-    for node in () if service.settings.manages_members else _guard(service).fleet.services():
+    for node in (
+        ()
+        if service.settings.manages_members
+        else _get_rolling_deployments(service).fleet.services()
+    ):
         contents = service.definitions.contents(node.primary.revision)
         by_name = {container["name"]: container for container in contents["containerDefinitions"]}
         containers[node.name] = by_name.get(service.definitions.container_name(contents), {})
     return containers
 
 
-def _guard(service: Service) -> RollingDeployments:
+def _get_rolling_deployments(service: Service) -> RollingDeployments:
     return cast("RollingDeployments", service.deployments)

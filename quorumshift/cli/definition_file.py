@@ -1,6 +1,6 @@
 """Reads a task definition from a file, for ``deploy`` and for the GitHub action.
 
-Accepted are the input of ``aws ecs register-task-definition``, the output of
+It accepts the input of ``aws ecs register-task-definition``, the output of
 ``describe-task-definition`` with or without its wrapper, the console's JSON, and ecspresso's file.
 Whoever deploys it registers it with their own credentials, and the request only names the revision:
 a request must not be able to change a task's command or secrets. No message quotes a value.
@@ -16,23 +16,24 @@ from typing import Any
 from quorumshift.domain.text import comma_list
 from quorumshift.files import BadFile, parse_json, read_text
 
-_READ_ONLY = (
+_READ_ONLY_KEYS = (
     *("compatibilities", "deleteRequestedAt", "deregisteredAt", "registeredAt", "registeredBy"),
     *("requiresAttributes", "revision", "status", "taskDefinitionArn"),
 )
 """The keys that DescribeTaskDefinition returns and RegisterTaskDefinition refuses."""
-_FREE_KEYS = ("dockerLabels", "driverOpts", "labels", "options")
+_USER_DEFINED_MAPS = ("dockerLabels", "driverOpts", "labels", "options")
 """Objects whose keys and values are the user's own."""
-_TEXT = r"""(?:`[^`\n]*`|"[^"\n]*")"""
+_QUOTED_STRING = r"""(?:`[^`\n]*`|"[^"\n]*")"""
 _VARIABLE = re.compile(
-    rf"\{{\{{\s*(env|must_env)((?:\s+{_TEXT}){{1,4}})\s*(\|\s*json_escape\s*)?\}}\}}"
+    rf"\{{\{{\s*(env|must_env)((?:\s+{_QUOTED_STRING}){{1,4}})\s*(\|\s*json_escape\s*)?\}}\}}"
 )
+"""An ecspresso variable. The groups are the function, its arguments and the optional filter."""
 _PLUGIN = re.compile(r"\{\{-?\s*(\w*tfstatef?|ssm|cfn_output|cfn_export|secretsmanager_arn)\b")
 _PLACEHOLDER = re.compile(r"<\w+>")
 """An image placeholder of CodePipeline's ECS blue/green action, such as ``<IMAGE1_NAME>``."""
 _UNEXPANDED = re.compile(r"\$\{[^}]+\}")
 """A variable of envsubst, Terraform or GitHub Actions. ECS expands none of them."""
-_CONVERT = {
+_CONVERSION_ADVICE = {
     "jsonnet": "convert the file with `ecspresso render taskdef > task-definition.json`",
     "yaml": "convert the file with `yq -o json . FILE > task-definition.json`",
 }
@@ -44,60 +45,77 @@ def names_a_file(text: str) -> bool:
 
 
 def read_definition(path: str, variables: Mapping[str, str]) -> dict[str, Any]:
-    """Return the file's task definition as RegisterTaskDefinition takes it. ``variables``: for
-    ecspresso's ``env`` and ``must_env``. Raises ``BadFile``."""
+    """Read a task definition file, and convert it to the input of RegisterTaskDefinition.
+
+    ``variables`` supplies ecspresso's ``env`` and ``must_env``. Read-only keys and AWS's reserved
+    ``aws:`` tags are dropped. Raises ``BadFile``.
+    """
     path = path.removeprefix("file://")
-    kind = path.rpartition(".")[2].lower().replace("yml", "yaml")
-    if kind in _CONVERT:
-        raise BadFile(path, f"the task definition must be JSON; {_CONVERT[kind]}")
-    found = _tidied(parse_json(_rendered(read_text(path), path, variables), path))
-    if isinstance(found, dict) and isinstance(found.get("taskDefinition"), dict):
-        found = {"tags": found.get("tags"), **found["taskDefinition"]}
-    containers = found.get("containerDefinitions") if isinstance(found, dict) else None
-    if not _are_objects(containers) or not containers:
+    extension = path.rpartition(".")[2].lower().replace("yml", "yaml")
+    if extension in _CONVERSION_ADVICE:
+        raise BadFile(path, f"the task definition must be JSON; {_CONVERSION_ADVICE[extension]}")
+    document = _normalize_json(
+        parse_json(_render_variables(read_text(path), path, variables), path)
+    )
+    if isinstance(document, dict) and isinstance(document.get("taskDefinition"), dict):
+        document = {"tags": document.get("tags"), **document["taskDefinition"]}
+    containers = document.get("containerDefinitions") if isinstance(document, dict) else None
+    if not _is_list_of_objects(containers) or not containers:
         raise BadFile(
             path,
             "is not a task definition: expected an object with a containerDefinitions list, like "
             "the output of `aws ecs describe-task-definition`",
         )
-    wanted = {key: value for key, value in found.items() if key not in _READ_ONLY and value}
-    for key in wanted.keys() & {"cpu", "memory"}:
-        wanted[key] = _as_text(wanted[key])
+    definition = {
+        key: value for key, value in document.items() if key not in _READ_ONLY_KEYS and value
+    }
+    for key in definition.keys() & {"cpu", "memory"}:
+        definition[key] = _stringify_scalar(definition[key])
     for container in containers:
-        for one in container["environment"] if _are_objects(container.get("environment")) else ():
-            one["value"] = _as_text(one.get("value", ""))
-    if _are_objects(tags := wanted.pop("tags", [])):
+        for variable in (
+            container["environment"] if _is_list_of_objects(container.get("environment")) else ()
+        ):
+            variable["value"] = _stringify_scalar(variable.get("value", ""))
+    if _is_list_of_objects(tags := definition.pop("tags", [])):
         tags = [tag for tag in tags if not str(tag.get("key")).startswith("aws:")]
-    return {**wanted, **({"tags": tags} if tags else {})}
+    return {**definition, **({"tags": tags} if tags else {})}
 
 
 def placeholder_containers(
     definition: Mapping[str, Any], path: str, *, has_image: bool
 ) -> list[dict[str, Any]]:
     """Return the containers whose image is missing or a placeholder, for the caller to fill in.
-    Raises ``BadFile`` unless the deployment has an image, and one image is enough."""
-    found = [
-        one
-        for one in definition["containerDefinitions"]
-        if "image" not in one or has_codepipeline_placeholder(one) or "$" in str(one["image"])
+
+    Raises ``BadFile`` if their placeholders differ, or the deployment has no image to fill in.
+    """
+    containers = [
+        container
+        for container in definition["containerDefinitions"]
+        if "image" not in container
+        or has_codepipeline_placeholder(container)
+        or "$" in str(container["image"])
     ]
-    names = sorted({str(one.get("image", "a missing image")) for one in found})
-    if len(names) > 1:
+    placeholders = sorted(
+        {str(container.get("image", "a missing image")) for container in containers}
+    )
+    if len(placeholders) > 1:
         raise BadFile(
             path,
-            f"has several image placeholders ({', '.join(names)}), but a deployment takes one "
+            f"has several image placeholders ({', '.join(placeholders)}), but a deployment takes one "
             "image; set the sidecar images in the file",
         )
-    if found and not has_image:
-        what = (
-            f"the placeholder {names[0]}" if "image" in found[0] else "a container without an image"
+    if containers and not has_image:
+        problem = (
+            f"the placeholder {placeholders[0]}"
+            if "image" in containers[0]
+            else "a container without an image"
         )
         raise BadFile(
             path,
-            f"has {what}, but no image was given; add --image or --source (the image or source "
+            f"has {problem}, but no image was given; add --image or --source (the image or source "
             "input in the GitHub action), or set the image in the file",
         )
-    return found
+    return containers
 
 
 def has_codepipeline_placeholder(container: Mapping[str, Any]) -> bool:
@@ -111,7 +129,7 @@ def warn_of_unexpanded_variables(definition: Mapping[str, Any], path: str) -> li
     places = [
         f"{container.get('name')}.environment.{variable.get('name')}"
         for container in definition["containerDefinitions"]
-        if _are_objects(container.get("environment"))
+        if _is_list_of_objects(container.get("environment"))
         for variable in container["environment"]
         if _UNEXPANDED.search(str(variable["value"]))
     ]
@@ -124,46 +142,52 @@ def warn_of_unexpanded_variables(definition: Mapping[str, Any], path: str) -> li
     ]
 
 
-def _rendered(text: str, path: str, variables: Mapping[str, str]) -> str:
+def _render_variables(text: str, path: str, variables: Mapping[str, str]) -> str:
     """Fill in ecspresso's variables. Other braces stay: log drivers have templates too."""
 
-    def refused(found: re.Match[str], problem: str) -> BadFile:
-        return BadFile(path, problem, text.count("\n", 0, found.start()) + 1)
+    def build_error(match: re.Match[str], problem: str) -> BadFile:
+        return BadFile(path, problem, text.count("\n", 0, match.start()) + 1)
 
-    def value(found: re.Match[str]) -> str:
-        names = [one[1:-1] for one in re.findall(_TEXT, found[2])]
-        if found[1] == "must_env" and names[0] not in variables:
-            raise refused(found, f"must_env: the variable {names[0]} is not set; export it")
+    def substitute(match: re.Match[str]) -> str:
+        """Return the first non-empty variable. The last of several arguments is the default."""
+        names = [quoted[1:-1] for quoted in re.findall(_QUOTED_STRING, match[2])]
+        if match[1] == "must_env" and names[0] not in variables:
+            raise build_error(match, f"must_env: the variable {names[0]} is not set; export it")
         default = names.pop() if len(names) > 1 else ""
         filled = next(filter(None, map(variables.get, names)), default)
-        return json.dumps(filled)[1:-1] if found[3] else filled
+        return json.dumps(filled)[1:-1] if match[3] else filled
 
-    if '"taskDefinitionArn"' in text:  # AWS wrote it
+    if '"taskDefinitionArn"' in text:  # output from AWS, so not a template
         return text
     if plugin := _PLUGIN.search(text):
-        raise refused(plugin, f"{plugin[1]} requires an ecspresso plugin; {_CONVERT['jsonnet']}")
-    return _VARIABLE.sub(value, text)
+        raise build_error(
+            plugin, f"{plugin[1]} requires an ecspresso plugin; {_CONVERSION_ADVICE['jsonnet']}"
+        )
+    return _VARIABLE.sub(substitute, text)
 
 
-def _tidied(value: Any) -> Any:
-    """Drop nulls and empty texts, which the console and skeletons have, and begin each key with a
-    small letter: ecspresso ignores their case."""
+def _normalize_json(value: Any) -> Any:
+    """Recursively drop nulls and empty strings, and lower-case the first letter of each key.
+
+    The console's JSON and the AWS CLI's skeletons contain such values, and ecspresso ignores the
+    case of keys. An empty ``value``, as of an environment variable, is kept.
+    """
     if isinstance(value, list):
-        return [_tidied(one) for one in value if one is not None]
+        return [_normalize_json(item) for item in value if item is not None]
     if not isinstance(value, dict):
         return value
-    keyed = ((key[:1].lower() + key[1:], one) for key, one in value.items())
+    entries = ((key[:1].lower() + key[1:], item) for key, item in value.items())
     return {
-        key: one if key in _FREE_KEYS else _tidied(one)
-        for key, one in keyed
-        if one is not None and (one != "" or key == "value")
+        key: item if key in _USER_DEFINED_MAPS else _normalize_json(item)
+        for key, item in entries
+        if item is not None and (item != "" or key == "value")
     }
 
 
-def _are_objects(value: Any) -> bool:
-    return isinstance(value, list) and all(isinstance(one, dict) for one in value)
+def _is_list_of_objects(value: Any) -> bool:
+    return isinstance(value, list) and all(isinstance(item, dict) for item in value)
 
 
-def _as_text(value: Any) -> Any:
-    """Convert numbers and flags to strings where ECS accepts only strings."""
+def _stringify_scalar(value: Any) -> Any:
+    """Convert a number or boolean to a string, for fields in which ECS accepts only strings."""
     return json.dumps(value) if isinstance(value, int | float) else value

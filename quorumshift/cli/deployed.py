@@ -24,27 +24,36 @@ if TYPE_CHECKING:
 
 
 def read_drift(service: Service) -> Drift | None:
-    """Compare the file with the stacks. A guard's commands have done that already. AWS errors only
-    make the result unknown, so that they can't block a rollback."""
+    """Compare the configuration file with the deployed blue/green stacks.
+
+    Returns ``None`` for a guard, whose commands have made that comparison already. AWS errors only
+    make the result unknown, so that they can't block a rollback.
+    """
     if not service.configuration.layout.has_load_balancer:
         return None
     deployed = None
     with contextlib.suppress(ObservationFailed, InvalidConfiguration):
-        deployed = _read_deployed(service)
+        deployed = _read_deployed_configuration(service)
     return Drift(str(service.options.config), service.configuration, deployed)
 
 
-def _read_deployed(service: Service) -> Configuration | None:
+def _read_deployed_configuration(service: Service) -> Configuration | None:
+    """Return the configuration stored in the template, or else rebuild it from the Lambda
+    functions' variables. Return ``None`` if there is neither."""
     stack = None
     with contextlib.suppress(ObservationFailed), readable_errors(service.names):
         stack = read_guard(service.client("cloudformation", READ_SECONDS), service.names.root)
     if stack and (stored := configuration_of(replace(stack, stored=stack.stored_blue_green))):
         return stored
     variables = stack.variables if stack else service.observe.read_variables()
-    return _from_variables(service, variables) if variables else None
+    return _rebuild_from_variables(service, variables) if variables else None
 
 
-def _from_variables(service: Service, variables: Mapping[str, Any]) -> Configuration:
+def _rebuild_from_variables(service: Service, variables: Mapping[str, Any]) -> Configuration:
+    """Return the file's configuration, overridden by the Lambda functions' variables.
+
+    Of the team's custom alarms (``alarms.own``), only those that deployments really watch are kept.
+    """
     # In a template, an ARN is an intrinsic function instead of a string.
     settings = Settings.read({name: str(value) for name, value in variables.items()})
     deployed = apply_function_settings(service.configuration, settings)
@@ -52,6 +61,8 @@ def _from_variables(service: Service, variables: Mapping[str, Any]) -> Configura
     if not deployed.alarms.own or deployed.layout.brings_hooks:
         return deployed
     with readable_errors(service.names):
-        watched = settings.brought_alarms or [alarm.name for alarm in service.alarms.describe()]
-    own = tuple(name for name in deployed.alarms.own if name in watched)
-    return replace(deployed, alarms=replace(deployed.alarms, own=own))
+        deployed_alarms = settings.brought_alarms or [
+            alarm.name for alarm in service.alarms.describe()
+        ]
+    custom_alarms = tuple(name for name in deployed.alarms.own if name in deployed_alarms)
+    return replace(deployed, alarms=replace(deployed.alarms, own=custom_alarms))

@@ -1,4 +1,4 @@
-"""Reads the durations that options take, as people type them."""
+"""Parses durations in command-line options, such as ``90s`` or ``1h30m``."""
 
 from __future__ import annotations
 
@@ -8,44 +8,47 @@ import re
 from fractions import Fraction
 
 _MINUTE, _HOUR, _DAY = 60, 3600, 86400
-_UNITS = {
+_SECONDS_PER_UNIT = {
     **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), 1),
     **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), _MINUTE),
     **dict.fromkeys(("h", "hr", "hrs", "hour", "hours"), _HOUR),
     **dict.fromkeys(("d", "day", "days"), _DAY),
 }
 _NEXT_SMALLER = {_DAY: _HOUR, _HOUR: _MINUTE, _MINUTE: 1}
-_PART = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)\s*(?:([a-z]+)\s*|$)")
+_NUMBER_AND_UNIT = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)\s*(?:([a-z]+)\s*|$)")
 
 
 def seconds_of(text: str) -> int:
-    """Read a duration of more than nothing, for argparse. A number without a unit has the next
-    smaller one, so ``1h30`` is 90 minutes. Alone it counts seconds."""
-    refusal = argparse.ArgumentTypeError(
+    """Parse a positive duration for argparse, and round it up to whole seconds.
+
+    Units must get smaller from left to right. A final number without a unit takes the next smaller
+    unit, so ``1h30`` is 90 minutes. A number on its own means seconds.
+    """
+    error = argparse.ArgumentTypeError(
         f"{text!r} is not a valid duration; use a value such as 90s, 20m or 1h30m"
     )
     rest = text.strip().lower()
     total = Fraction()
-    previous = None
-    while part := _PART.match(rest):
-        implied = _NEXT_SMALLER.get(previous) if previous else 1
-        unit = _UNITS.get(part[2]) if part[2] else implied
-        if unit is None or (previous and unit >= previous):
-            raise refusal
+    previous_unit = None
+    while part := _NUMBER_AND_UNIT.match(rest):
+        implied_unit = _NEXT_SMALLER.get(previous_unit) if previous_unit else 1
+        unit = _SECONDS_PER_UNIT.get(part[2]) if part[2] else implied_unit
+        if unit is None or (previous_unit and unit >= previous_unit):
+            raise error
         total += Fraction(part[1]) * unit
-        previous = unit
+        previous_unit = unit
         rest = rest[part.end() :]
     if rest or not total:
-        raise refusal
+        raise error
     return math.ceil(total)
 
 
 def exact_seconds_of(text: str) -> float:
-    """Like :func:`seconds_of`, but a plain number may be 0, and is not rounded."""
+    """Parse a duration for argparse. A plain number of seconds may be 0, and isn't rounded."""
     try:
         seconds = float(text)
     except ValueError:
         return seconds_of(text)
-    if not seconds >= 0:  # nor is NaN
+    if not seconds >= 0:  # unlike `< 0`, this also rejects NaN
         raise argparse.ArgumentTypeError(f"{text!r} is not a valid duration; use 0 or more seconds")
     return seconds

@@ -6,7 +6,10 @@ from quorumshift.cli.signals import answer_with, leave
 
 
 def main() -> int:
-    """The console script ``quorumshift``."""
+    """Run the ``quorumshift`` console script.
+
+    The signal handlers are installed first, so that Ctrl-C during the imports exits cleanly.
+    """
     answer_with(leave)
     from quorumshift.cli.errors import tracebacks_made_safe
     from quorumshift.cli.main import main as command

@@ -1,4 +1,4 @@
-"""Turns the end of a command into its exit code, and an error into one line on standard error."""
+"""Defines the exit codes, and reports a command's error as one line on standard error."""
 
 from __future__ import annotations
 
@@ -20,9 +20,12 @@ if TYPE_CHECKING:
 
 
 class ExitCode(IntEnum):
-    """The exit codes. ``BROKEN``: the command itself failed, which says nothing about the
-    deployment. ``LOST``: a rehearsal lost data or the quorum, whatever became of its deployment; or
-    a self-test does not hold."""
+    """The exit codes of all commands.
+
+    ``BROKEN``: the command itself failed, which says nothing about the deployment.
+    ``LOST``: a rehearsal lost data or the quorum, whatever its deployment's result, or a self-test
+    failed.
+    """
 
     DEPLOYED = 0
     OK = 0
@@ -35,7 +38,7 @@ class ExitCode(IntEnum):
 
 
 def code_of(ending: ExecutionResult) -> ExitCode:
-    """The exit code for how an execution ended. One that still runs is no failure."""
+    """Return the exit code for an execution's result. A running execution isn't a failure."""
     from quorumshift.domain.messages.execution import ExecutionResult
 
     return {
@@ -61,28 +64,31 @@ def add_debug(command: Any) -> None:
     )
 
 
-def report_exit(command: str, what: object, code: ExitCode) -> int:
-    """Print one line on standard error, and return ``code``. A terminal gets it folded."""
-    line = one_line(f"quorumshift {command}: {what}")
+def report_exit(command: str, message: object, code: ExitCode) -> int:
+    """Print a message on standard error, wrapped if that is a terminal, and return ``code``."""
+    line = one_line(f"quorumshift {command}: {message}")
     print(wrap_for_terminal(line, sys.stderr), file=sys.stderr, flush=True)
     return code
 
 
 def broke(command: str, error: Exception) -> int:
-    """Report an unexpected error in one line."""
+    """Print an unexpected error in one line, and return the exit code."""
     text = " ".join(str(error).split())
-    what = f"{type(error).__name__}: {text[:LONGEST]}"
+    summary = f"{type(error).__name__}: {text[:LONGEST]}"
     return report_exit(
-        command, f"unexpected error: {what}; rerun with --debug for a traceback", ExitCode.BROKEN
+        command, f"unexpected error: {summary}; rerun with --debug for a traceback", ExitCode.BROKEN
     )
 
 
 def ended(
-    command: str, options: argparse.Namespace, act: Callable[[argparse.Namespace], int]
+    command: str, options: argparse.Namespace, run: Callable[[argparse.Namespace], int]
 ) -> int:
-    """Run a command that needs no deployed service, and turn its errors into a line and a code."""
+    """Run a command that needs no deployed service, and return its exit code.
+
+    Errors are printed as one line. With ``--debug``, an unexpected error is raised instead.
+    """
     try:
-        return act(options)
+        return run(options)
     except InvalidRequest as error:
         return report_exit(command, error, ExitCode.USAGE)
     except QuorumshiftError as error:
@@ -95,23 +101,26 @@ def ended(
         return broke(command, error)
 
 
-def tracebacks_made_safe(line: Callable[[str], str] = str) -> None:
-    """Escape the tracebacks of uncaught errors in every thread, because an error may quote AWS, a
-    node or a request. ``line``: further escaping for each line, such as ``job_line``."""
+def tracebacks_made_safe(escape_line: Callable[[str], str] = str) -> None:
+    """Escape control characters in the tracebacks of uncaught errors, in every thread.
 
-    def show(
-        kind: type[BaseException], error: BaseException | None, where: TracebackType | None
+    An error may quote AWS, a node or a request. ``escape_line`` adds further escaping to each line,
+    such as ``job_line``.
+    """
+
+    def print_traceback(
+        error_type: type[BaseException], error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        lines = "".join(traceback.format_exception(kind, error, where)).split("\n")
+        lines = "".join(traceback.format_exception(error_type, error, trace)).split("\n")
         print(
-            escape_control_characters("\n".join(map(line, lines))),
+            escape_control_characters("\n".join(map(escape_line, lines))),
             end="",
             file=sys.stderr,
             flush=True,
         )
 
-    def show_of_thread(ended: threading.ExceptHookArgs) -> None:
-        if ended.exc_type is not SystemExit:  # as Python's own does
-            show(ended.exc_type, ended.exc_value, ended.exc_traceback)
+    def print_thread_traceback(failure: threading.ExceptHookArgs) -> None:
+        if failure.exc_type is not SystemExit:  # Python's default hook ignores it too
+            print_traceback(failure.exc_type, failure.exc_value, failure.exc_traceback)
 
-    sys.excepthook, threading.excepthook = show, show_of_thread
+    sys.excepthook, threading.excepthook = print_traceback, print_thread_traceback

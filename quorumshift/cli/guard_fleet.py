@@ -1,4 +1,7 @@
-"""What several commands need of a service that is deployed one node at a time."""
+"""Observes a guarded cluster and predicts its rolling deployments, for several commands.
+
+The *fleet* is the set of ECS services that run the cluster's nodes.
+"""
 
 from __future__ import annotations
 
@@ -31,60 +34,74 @@ from quorumshift.report.nodes import NodeRow
 if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
 
-_TRIES = 3
+_MAX_OBSERVATION_ATTEMPTS = 3
 
 
 @dataclass(frozen=True, slots=True)
 class FleetState:
-    """The cluster, and the services of its tasks. ``busy``: the deployment under way, or empty."""
+    """An observation of the cluster, and the ECS services that run its tasks."""
 
     seen: ClusterObservation
     services: tuple[ServiceTasks, ...]
     busy: str
+    """The ID of the deployment in progress, or an empty string."""
     policy: Policy
-    """As the deployed functions have it."""
+    """The policy, with the lock duration that the deployed Lambda functions use."""
 
     @property
     def tasks(self) -> dict[str, Collection[str]]:
-        """The name of each service → its tasks."""
+        """The tasks of each ECS service, by service name."""
         return {service.name: service.tasks for service in self.services}
 
 
 def reader_of(service: Service) -> NodeByNode:
-    """Return what reads the guard's state. The service's engine must be the guard's."""
+    """Return the reader of the guard's state. The service must use the rolling engine."""
     return cast("NodeByNode", service.node_by_node)
 
 
 def observe_fleet(service: Service) -> FleetState:
-    """A function observes the nodes, and this machine lists the tasks. Both are repeated until
-    they agree. Raises ``ObservationFailed``."""
+    """Observe the nodes through the guard's Lambda function, and list their tasks in ECS.
+
+    Tasks can start or stop between the two reads, so both are repeated until they agree. Raises
+    ``ObservationFailed``.
+    """
     cluster = Cluster(service)
-    for _ in range(_TRIES):
-        look, services = cluster.look(None), reader_of(service).services()
-        tasks = {node.task for node in look.cluster.nodes if node.task}
-        if tasks == {task for one in services for task in one.tasks}:
-            return FleetState(look.cluster, services, look.busy, as_deployed(cluster.policy, look))
+    for _ in range(_MAX_OBSERVATION_ATTEMPTS):
+        state, services = cluster.look(None), reader_of(service).services()
+        tasks = {node.task for node in state.cluster.nodes if node.task}
+        if tasks == {task for ecs_service in services for task in ecs_service.tasks}:
+            return FleetState(
+                state.cluster, services, state.busy, as_deployed(cluster.policy, state)
+            )
     raise ObservationFailed("tasks started or stopped during the cluster check; try again")
 
 
 def as_the_guard_sees(
-    service: Service, cluster: ClusterObservation, each: Sequence[ServiceTasks]
+    service: Service, cluster: ClusterObservation, service_tasks: Sequence[ServiceTasks]
 ) -> tuple[Observation, GuardSettings]:
-    """Complete an observation of the nodes, so that a command can ask the guard's decisions."""
+    """Build the observation and settings that the guard's decision functions take.
+
+    This adds the ECS services, the guard's stored state and any ``quorumshift unlock`` to
+    ``cluster``, so that a command reaches the same conclusions as the guard.
+    """
     deployments, settings = cast("RollingDeployments", service.deployments), service.settings
-    services, judge = deployments.fleet.survey(), Cluster(service)
+    services, cluster_reader = deployments.fleet.survey(), Cluster(service)
     state = deployments.known(services).with_unlock_tags(services, cluster.at)
     if unlock := state.unlocked(cluster.at):
-        each = unlock.mark_tasks(each)
-    outside = outsiders(cluster, Identity(), services, managed=settings.manages_members)
-    facts = derive_facts(cluster, judge.dialect, judge.policy)
-    seen = Observation(facts, services, tuple(each), state, outsiders=outside)
-    return seen, limits_of(settings)
+        service_tasks = unlock.mark_tasks(service_tasks)
+    unguarded_voters = outsiders(cluster, Identity(), services, managed=settings.manages_members)
+    analysis = derive_facts(cluster, cluster_reader.dialect, cluster_reader.policy)
+    observation = Observation(
+        analysis, services, tuple(service_tasks), state, outsiders=unguarded_voters
+    )
+    return observation, limits_of(settings)
 
 
 def gap_of_table(deployments: RollingDeployments) -> ProtectionGap | None:
-    """Return the gap of a guard whose table does not answer. That it denies this caller says
-    nothing about the guard."""
+    """Return the problem to report if the guard's DynamoDB table is missing or unavailable.
+
+    Denied access isn't reported, because the caller's permissions say nothing about the guard's.
+    """
     try:
         deployments.store.table.get(STATE)
     except TableDenied:
@@ -102,11 +119,11 @@ def gap_of_table(deployments: RollingDeployments) -> ProtectionGap | None:
 
 
 def predict(
-    service: Service, state: FleetState, deployed: Collection[str], *, bakes: bool = False
+    service: Service, state: FleetState, deployed_services: Collection[str], *, bakes: bool = False
 ) -> PlanPreview:
-    """Plan what follows if the services with these names are deployed now."""
+    """Predict the node replacements that would follow if these ECS services were deployed now."""
     cluster, managed = Cluster(service), service.settings.manages_members
-    services = outdating(state.services, deployed)
+    services = outdating(state.services, deployed_services)
     dialect, policy, busy = cluster.dialect, state.policy, bool(state.busy)
     return preview_nodes(
         state.seen,
@@ -120,7 +137,7 @@ def predict(
 
 
 def estimate_for(service: Service) -> Estimate:
-    """Estimate how long the next deployment takes. Only ECS is asked."""
+    """Estimate how long the next deployment will take. This queries only ECS, not the nodes."""
     deployments = cast("RollingDeployments", service.deployments)
     return estimate(service.settings, deployments.fleet.services())
 
@@ -128,25 +145,55 @@ def estimate_for(service: Service) -> Estimate:
 def with_services(
     service: Service, services: Sequence[ServiceTasks], rows: Sequence[NodeRow]
 ) -> tuple[NodeRow, ...]:
-    """Add to each node its service and its revision, and give it a name that stays its own."""
-    owners = {task: one.name for one in services for task in one.tasks}
+    """Return the rows with each node's ECS service, revision and display name filled in.
+
+    A node that has its own service is named after that service, and any other after its task ID.
+    """
+    service_by_task = {
+        task: ecs_service.name for ecs_service in services for task in ecs_service.tasks
+    }
     revisions = service.service.revisions()
-    tasks = {row.address: row.task for row in rows}
-    own = (one for one in services if service.settings.services and one.desired <= 1)
-    names = stable_names(tasks, {task: one.name for one in own for task in one.tasks})
+    task_by_address = {row.address: row.task for row in rows}
+    single_node_services = (
+        ecs_service
+        for ecs_service in services
+        if service.settings.services and ecs_service.desired <= 1
+    )
+    names = stable_names(
+        task_by_address,
+        {
+            task: ecs_service.name
+            for ecs_service in single_node_services
+            for task in ecs_service.tasks
+        },
+    )
+    # With static membership, a voter without a task belongs to a service that has no voting task.
     voters = [row for row in rows if row.standing is RaftRole.VOTER]
-    absent = [row.address for row in voters if not row.task]
-    others = {*service.settings.services} - {owners.get(str(row.task)) for row in voters}
-    homes = {} if service.settings.manages_members else services_of_absent(absent, others)
-    names |= homes
-    homes = {at: one for at, one in homes.items() if one not in owners.values()}
-    named = (
-        replace(row, stable_name=names[row.address], service=homes.get(row.address, ""))
+    voters_without_task = [row.address for row in voters if not row.task]
+    services_without_voter = {*service.settings.services} - {
+        service_by_task.get(str(row.task)) for row in voters
+    }
+    inferred_services = (
+        {}
+        if service.settings.manages_members
+        else services_of_absent(voters_without_task, services_without_voter)
+    )
+    names |= inferred_services
+    # A service that has a task is shown in that task's row instead.
+    inferred_services = {
+        address: name
+        for address, name in inferred_services.items()
+        if name not in service_by_task.values()
+    }
+    named_rows = (
+        replace(row, stable_name=names[row.address], service=inferred_services.get(row.address, ""))
         for row in rows
     )
     return tuple(
-        replace(row, service=owners[row.task], revision=arn_suffix(revisions.get(row.address)))
-        if row.task in owners
+        replace(
+            row, service=service_by_task[row.task], revision=arn_suffix(revisions.get(row.address))
+        )
+        if row.task in service_by_task
         else row
-        for row in named
+        for row in named_rows
     )

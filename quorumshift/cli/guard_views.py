@@ -1,4 +1,8 @@
-"""What ``status``, ``plan`` and the preview of a deployment show of a guarded cluster."""
+"""Implements ``Views`` for a guarded cluster: ``status``, ``plan`` and the deployment preview.
+
+A *gap* is a problem that leaves the quorum unprotected. In the ``status`` document, ``next`` is the
+advice for the operator, and ``nextCommand`` is the command that follows that advice.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +77,7 @@ if TYPE_CHECKING:
 
 
 class GuardViews(Views):
-    rolls_back_as_served = True  # sidecars and other services too
+    rolls_back_as_served = True  # a rollback also restores the sidecars and the other services
 
     @property
     def _reader(self) -> NodeByNode:
@@ -84,6 +88,7 @@ class GuardViews(Views):
         return cast("RollingDeployments", self.service.deployments)
 
     def log_overruling(self, how: str, about: str, by: str, why: str) -> None:
+        """Log that an operator used ``command`` to override the guard for a node or deployment."""
         self._deployments.asked_by(by).executor.execute(Overrule(how, node=about, why=why))
 
     def actions(self, most: int) -> Sequence[LoggedAction]:
@@ -96,18 +101,26 @@ class GuardViews(Views):
         return self._reader.hold()
 
     def hung(self, pick: Callable[[ClusterObservation, Tasks], str | None]) -> Node | None:
+        """Return the chosen task's node if it's hung and can be stopped at once.
+
+        No node is hung if all of them respond and report a leader.
+        """
         state = observe_fleet(self.service)
         if all(node.report and node.report.leader for node in state.seen.nodes):
             return None
-        nodes = find_hung_nodes(*as_the_guard_sees(self.service, state.seen, state.services))
-        return next((node for node in nodes if node.task == pick(state.seen, state.tasks)), None)
+        hung_nodes = find_hung_nodes(*as_the_guard_sees(self.service, state.seen, state.services))
+        return next(
+            (node for node in hung_nodes if node.task == pick(state.seen, state.tasks)), None
+        )
 
     def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
+        """Return the live revision's ARN, and a sentence about what is serving."""
         return self._reader.serving(healthy)
 
     def nodes(
         self, seen: ClusterObservation, policy: Policy, *, deploying: bool
     ) -> tuple[tuple[NodeRow, ...], str]:
+        """Return a table row for each node, and the line that counts the tasks."""
         rows = node_rows(seen, policy, deploying=deploying, why_released=plan.RELEASED)
         rows = with_services(self.service, self._reader.services(), rows)
         return rows, count_line(seen, all_serve=True)
@@ -117,44 +130,52 @@ class GuardViews(Views):
         return {row.address: row.stable_name for row in rows}
 
     def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
-        each = self._reader.services()
-        known, limits = as_the_guard_sees(self.service, seen, each)
+        """Return the gaps and the advice for ``status``, and ``quorum`` if it's lost.
 
-        def again() -> str:
+        Advice about the nodes comes first, then about the DynamoDB table, then about a held
+        deployment.
+        """
+        service_tasks = self._reader.services()
+        guard_observation, settings = as_the_guard_sees(self.service, seen, service_tasks)
+
+        def fetch_fresh_advice() -> str:
             cluster = Cluster(self.service).look(None).cluster
-            return next_step(as_the_guard_sees(self.service, cluster, each)[0], limits)
+            return next_step(as_the_guard_sees(self.service, cluster, service_tasks)[0], settings)
 
-        advice = next_step(known, limits)
-        if advice and advice != (second := again()):  # a reply was lost, or there was an election
-            advice = advice if again() == advice else second
-        gaps = [*gaps_of_growth(known), *(with_advice(gap, advice) for gap in gaps)]
+        advice = next_step(guard_observation, settings)
+        # A lost reply or an election can distort one observation, so a third breaks any tie.
+        if advice and advice != (second_advice := fetch_fresh_advice()):
+            advice = advice if fetch_fresh_advice() == advice else second_advice
+        gaps = [*gaps_of_growth(guard_observation), *(with_advice(gap, advice) for gap in gaps)]
         if (gap := gap_of_table(self._deployments)) and not self._predates_table():
             gaps.append(gap)
             advice = advice or f"{gap.fix}. {gap.cause}"
-        found = super().health(seen, gaps)
-        if is_lost := lacks_quorum(seen):
-            found["quorum"] = False
-        if not advice and (record := find_held_record(known)):
-            twins = bool((hold := self.hold()) and hold.twins)
-            command = record.suggest_hold_command(twins=twins) or None
-            return found | {
-                "next": record.explain_hold_options(twins=twins),
+        fields = super().health(seen, gaps)
+        if is_quorum_lost := lacks_quorum(seen):
+            fields["quorum"] = False
+        if not advice and (record := find_held_record(guard_observation)):
+            has_twins = bool((hold := self.hold()) and hold.twins)
+            command = record.suggest_hold_command(twins=has_twins) or None
+            return fields | {
+                "next": record.explain_hold_options(twins=has_twins),
                 "nextCommand": command,
             }
-        if is_lost or any(gap.code == QUORUM_LOST for gap in gaps):
+        if is_quorum_lost or any(gap.code == QUORUM_LOST for gap in gaps):
             advice = advice or READ_LOGS
-        return found | ({"next": advice} if advice else {})
+        return fields | ({"next": advice} if advice else {})
 
     def _predates_table(self) -> bool:
+        """Return whether the installed guard is from a release that had no DynamoDB table."""
         release = self.service.release
         return bool(release and release.predates_table)
 
     @cached_property
     def _unlock(self) -> Unlock | None:
+        """The operator's ``quorumshift unlock`` that is in effect, if any."""
         return self._deployments.unlock_now()
 
     def recommend_repair(self, seen: ClusterObservation) -> str:
-        return ""  # the guard's advice comes from `health`
+        return ""  # the guard's advice comes from `describe_health`
 
     def check_traffic(self, seen: ClusterObservation) -> tuple[ProtectionGap | None, str]:
         return None, ""  # the guard doesn't manage a listener
@@ -162,19 +183,24 @@ class GuardViews(Views):
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
-        holds = [] if self.service.settings.roll_back_others else [RISK_OF_HOLDS]
+        """Add the guard's risks, snapshots and any hold, unlock or pause to the ``status``
+        document.
+
+        Also returns the node rows, which then show why each node is unlocked or waiting.
+        """
+        hold_risks = [] if self.service.settings.roll_back_others else [RISK_OF_HOLDS]
         risks = (*self._reader.risks(), *self._left_behind(found))
-        risk = " ".join([*(f"{one}." for one in risks), *holds])
+        risk = " ".join([*(f"{sentence}." for sentence in risks), *hold_risks])
         found = {**found, "hold": to_json(hold), "risk": risk, "unlock": to_json(self._unlock)}
         record = self._deployments.newest()
         found["snapshots"] = to_json(snapshot_status(self.service))
         found["paused"] = record.paused_by if record else ""
-        running = found["execution"]
-        if running and record and "nextCommand" in found and running["deployment"] != record.id:
-            del found["nextCommand"]  # somebody is ending the hold
+        execution = found["execution"]
+        if execution and record and "nextCommand" in found and execution["deployment"] != record.id:
+            del found["nextCommand"]  # another execution is already ending the hold
             found["next"] = advice_to_follow(found)
-        if unblock := get_mapping(running or {}, MARK).get("unblock"):
-            found.setdefault("next", unblock)
+        if unblock_advice := get_mapping(execution or {}, MARK).get("unblock"):
+            found.setdefault("next", unblock_advice)
         if unlock := self._unlock:
             found.setdefault("next", "when you are done, run `quorumshift resume`")
             why = "see `unlocked` above"
@@ -189,12 +215,13 @@ class GuardViews(Views):
         if found["deployment"] and hold:
             found["deployment"] = {**found["deployment"], "waits": ""}
         if nodes:
-            held = self._reader.services() if hold and not found["execution"] else ()
-            nodes = _with_rules(nodes, found, held)
+            held_services = self._reader.services() if hold and not found["execution"] else ()
+            nodes = _add_blocking_rules(nodes, found, held_services)
             found["nodes"] = to_json(nodes)
         return found, nodes
 
     def _left_behind(self, status: dict[str, Any]) -> list[str]:
+        """Return a warning if no deployment is running, and some services missed the last image."""
         state = self._deployments.state()
         names = [] if status["deployment"] else [*left_behind(state)]
         return (
@@ -202,6 +229,8 @@ class GuardViews(Views):
         )
 
     def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
+        """Return the output of ``plan``, and whether the plan is safe (``None`` without a
+        guard)."""
         if options.goal:
             raise InvalidRequest(
                 "--goal applies only to blue/green deployments; remove this option"
@@ -219,139 +248,186 @@ class GuardViews(Views):
             return self._plan(options)
 
     def _plan(self, options: argparse.Namespace) -> tuple[str, bool]:
+        """Plan the rest of the active deployment, or else a new deployment of every service.
+
+        Returns the plan as text or JSON, and whether it's safe.
+        """
         service = self.service
         hold, state = self.hold(), observe_fleet(service)
-        under_way = service.deployments.describe(state.busy) if state.busy else None
-        deployment = (under_way.undoes or under_way.id) if under_way else None
+        active = service.deployments.describe(state.busy) if state.busy else None
+        # A rollback is shown under the ID of the deployment that it undoes.
+        deployment = (active.undoes or active.id) if active else None
         if options.deployment not in (None, deployment):
-            now = (
+            current_state = (
                 f"the current deployment is {deployment}"
                 if deployment
                 else "no deployment is running"
             )
-            raise InvalidRequest(f"--deployment: {options.deployment} is not in progress; {now}")
-        deployed = () if under_way else service.settings.ecs_services
-        prospect = replace(
-            predict(service, state, deployed, bakes=not under_way),
+            raise InvalidRequest(
+                f"--deployment: {options.deployment} is not in progress; {current_state}"
+            )
+        services_to_deploy = () if active else service.settings.ecs_services
+        plan_preview = replace(
+            predict(service, state, services_to_deploy, bakes=not active),
             deployment=deployment,
-            stopped=bool(hold or (under_way and under_way.undoes)),
-            irreversible=(under_way or service.configuration.deployment).irreversible,
+            stopped=bool(hold or (active and active.undoes)),
+            irreversible=(active or service.configuration.deployment).irreversible,
         )
-        if under_way and (last := service.executions.latest()) and last.running:
-            prospect = plan.held_back(prospect, service.executions.place(last.id).document)
-        takes = ""
-        if prospect.safe and not under_way:
+        if active and (execution := service.executions.latest()) and execution.running:
+            # Include whatever the running execution is waiting for.
+            plan_preview = plan.held_back(
+                plan_preview, service.executions.place(execution.id).document
+            )
+        duration_text = ""
+        if plan_preview.safe and not active:
             estimate = estimate_for(service)
-            prospect = replace(prospect, minutes=estimate.minutes)
-            takes = estimate.text
+            plan_preview = replace(plan_preview, minutes=estimate.minutes)
+            duration_text = estimate.text
         if options.output == "json":
-            return as_json(prospect), prospect.safe
-        about = "No deployment is in progress, so this plan is for the next one."
+            return as_json(plan_preview), plan_preview.safe
+        introduction = "No deployment is in progress, so this plan is for the next one."
         if hold:
-            about = f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
+            introduction = (
+                f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
+            )
         elif deployment:
-            how = "being rolled back" if prospect.stopped else "in progress"
-            about = f"Deployment {deployment} is {how}."
-        rows = with_services(service, state.services, plan.rows_of(prospect))
-        return plan.as_text(prospect, about, rows, width(), takes), prospect.safe
+            phase = "being rolled back" if plan_preview.stopped else "in progress"
+            introduction = f"Deployment {deployment} is {phase}."
+        rows = with_services(service, state.services, plan.rows_of(plan_preview))
+        return plan.as_text(
+            plan_preview, introduction, rows, width(), duration_text
+        ), plan_preview.safe
 
     def _before_installation(self) -> str:
-        """Only ECS can be asked: no function reaches the nodes yet. So there is no plan, and for a
-        script this stays an error."""
-        keys, reader = self.service.settings, self._reader
-        guarded = plan.guarded_text(keys.node_bake_seconds, rolls_back=bool(keys.roll_back_others))
-        found = {"unguarded": reader.unguarded(), "guarded": guarded, "fixes": reader.risks()}
-        found["takes"] = estimate_for(self.service).text
-        return plan.uninstalled_page(found, width())
+        """Describe how a deployment would run with and without a guard, before one is installed.
+
+        No Lambda function can reach the nodes yet, so this uses only ECS and isn't a real plan.
+        With JSON output, which scripts use, a missing guard is therefore an error.
+        """
+        settings, reader = self.service.settings, self._reader
+        guarded = plan.guarded_text(
+            settings.node_bake_seconds, rolls_back=bool(settings.roll_back_others)
+        )
+        sections = {"unguarded": reader.unguarded(), "guarded": guarded, "fixes": reader.risks()}
+        sections["takes"] = estimate_for(self.service).text
+        return plan.uninstalled_page(sections, width())
 
     def previous(self) -> str:
         return self._reader.previous()
 
     def repairs(self, request: Request) -> bool:
+        """Return whether the request is a rollback, or replaces a version that failed late."""
         return self._reader.repairs(request)
 
     def order(self, request: Request) -> Order:
-        """A node that is down may be why it goes back."""
+        """Predict whether a deployment would start now, wait or be refused, and summarise its
+        steps.
+
+        An unhealthy cluster doesn't always cause a refusal. The guard can accept a fix during an
+        outage or an unlock, and a failed node may be the very reason for a rollback.
+        """
         service = self.service
         state = observe_fleet(service)
         if state.busy:
             return Order(busy=state.busy)
         verdict = Cluster(service).verdict(state.seen)
-        why = replace_addresses_with_names(verdict.sentence, self.names(state.seen))
-        sick = verdict.decision is not Decision.PROCEED
-        if sick and takes_a_fix(*as_the_guard_sees(service, state.seen, state.services)):
+        reason = replace_addresses_with_names(verdict.sentence, self.names(state.seen))
+        is_unhealthy = verdict.decision is not Decision.PROCEED
+        if is_unhealthy and takes_a_fix(*as_the_guard_sees(service, state.seen, state.services)):
             return Order(
                 waits=[
                     "the cluster is unhealthy (check `quorumshift status` for any manual steps): "
-                    f"{why}"
+                    f"{reason}"
                 ]
             )
-        if sick and self.repairs(request) and not state.seen.unsupported:
-            return Order(waits=[f"an unhealthy node will be replaced first: {why}"])
+        if is_unhealthy and self.repairs(request) and not state.seen.unsupported:
+            return Order(waits=[f"an unhealthy node will be replaced first: {reason}"])
         if verdict.decision is Decision.ABORT:
-            return Order(refusals=[why])
+            return Order(refusals=[reason])
         if verdict.decision is Decision.WAIT:
-            return Order(waits=[f"the deployment will wait for the cluster to settle: {why}"])
-        bakes = not request.skip_bake  # which moves the leadership
-        prospect = predict(service, state, self._deployed_by(request), bakes=bakes)
-        if not prospect.safe:
+            return Order(waits=[f"the deployment will wait for the cluster to settle: {reason}"])
+        bakes = not request.skip_bake  # a bake moves the leadership, so it changes the plan
+        plan_preview = predict(service, state, self._deployed_by(request), bakes=bakes)
+        if not plan_preview.safe:
             return Order(
-                refusals=[f"some nodes cannot be replaced safely: {prospect.plan.sentence}"]
+                refusals=[f"some nodes cannot be replaced safely: {plan_preview.plan.sentence}"]
             )
-        return Order(f"{plan.summary(prospect)}; `quorumshift plan` shows each step")
+        return Order(f"{plan.summary(plan_preview)}; `quorumshift plan` shows each step")
 
     def _deployed_by(self, request: Request) -> Sequence[str]:
+        """Return the names of the ECS services that the request deploys.
+
+        That's all of them, except that a rollback skips those that already run its target version.
+        """
         if not goes_back(request):
             return self.service.settings.ecs_services
         deployments = self._deployments
-        services, wanted = deployments.fleet.survey(), str(request.task_definition)
+        services, requested_revision = deployments.fleet.survey(), str(request.task_definition)
         revision = (
-            self.previous() if wanted == PREVIOUS else self.service.definitions.resolve(wanted)
+            self.previous()
+            if requested_revision == PREVIOUS
+            else self.service.definitions.resolve(requested_revision)
         )
-        stored = deployments.known(services)
-        return changing(services, versions_beside(stored, services, request, revision))
+        state = deployments.known(services)
+        return changing(services, versions_beside(state, services, request, revision))
 
     def preview(
         self, found: Preview, request: Request, choice: Choice, *, file: Mapping[str, Any] | None
     ) -> Preview:
-        """A file is judged once it is registered."""
-        unfit = [] if file else self._reader.refusals(request, choice.base, choice.image)
-        others = self._reader.others(request, choice.base, same=found.after == found.before)
-        found = replace(found, refusals=(*found.refusals, *unfit), others=others)
-        return self._with_other_nodes(found, request, choice, file) if others else found
+        """Add the guard's refusals to a preview, and the effect on the ECS services after the
+        first.
+
+        A task definition ``file`` is checked for refusals only once it's registered.
+        """
+        refusals = [] if file else self._reader.refusals(request, choice.base, choice.image)
+        effect_on_others = self._reader.others(
+            request, choice.base, same=found.after == found.before
+        )
+        found = replace(found, refusals=(*found.refusals, *refusals), others=effect_on_others)
+        return self._with_other_nodes(found, request, choice, file) if effect_on_others else found
 
     def _with_other_nodes(
-        self, found: Preview, request: Request, choice: Choice, file: Mapping[str, Any] | None
+        self, preview: Preview, request: Request, choice: Choice, file: Mapping[str, Any] | None
     ) -> Preview:
-        """Add what a task definition of the first service means for the others."""
+        """Add the warnings or the refusal that a new task definition causes for the other services.
+
+        A request names only the first ECS service's task definition, so the others may lack its
+        edits unless ``--every-node`` copies them.
+        """
         services = self._deployments.fleet.survey()
         state = self._deployments.known(services)
         if not (file or edits_first_service(state, services, request, choice.base)):
-            return found
+            return preview
         contents = file or self.service.definitions.contents(choice.base, choice.image)
-        new = {key: value for key, value in contents.items() if key != "tags"}
-        others = OtherNodes(self._deployments.definitions, state, services, new)
+        new_definition = {key: value for key, value in contents.items() if key != "tags"}
+        others = OtherNodes(self._deployments.definitions, state, services, new_definition)
         if request.every_node:
             names = and_list([service.name for service in services[1:]])
-            found = replace(found, others=f"the same image and changes will be applied to {names}")
+            preview = replace(
+                preview, others=f"the same image and changes will be applied to {names}"
+            )
         try:
             warnings = others.warnings(every_node=bool(request.every_node))
-        except DeploymentRefused as why:
-            return replace(found, refusals=(*found.refusals, str(why)))
-        return replace(found, warnings=(*found.warnings, *warnings))
+        except DeploymentRefused as error:
+            return replace(preview, refusals=(*preview.refusals, str(error)))
+        return replace(preview, warnings=(*preview.warnings, *warnings))
 
     def preview_page(self, preview: Preview) -> str:
-        pauses = (one for one in PAUSES.values() if one.name in preview.approve)
-        asks = map(self.service.messages.after_approval, pauses)
-        course = [
+        """Format a preview as text, with rows for the other services, node order and approvals."""
+        approval_points = (point for point in PAUSES.values() if point.name in preview.approve)
+        gated_steps = map(self.service.messages.after_approval, approval_points)
+        rows = [
             ("others", preview.others),
             ("nodes", preview.handover or "one at a time, the leader last"),
-            *(("approval", f"required before {then}; run `quorumshift approve`") for then in asks),
+            *(
+                ("approval", f"required before {step}; run `quorumshift approve`")
+                for step in gated_steps
+            ),
         ]
-        return preview_page(preview, course)
+        return preview_page(preview, rows)
 
     def why_needed(self) -> str:
-        """Without the locks, ECS would finish an unfinished deployment at once."""
+        """Return why the guard can't be removed yet, or an empty string if it can."""
         with contextlib.suppress(MissingResource):  # the services are gone
             if self._reader.is_deploying():
                 return (
@@ -366,6 +442,7 @@ VIEWS = GuardViews
 
 
 def _is_installed(service: Service) -> bool:
+    """Return whether the guard's Lambda function exists, even if invoking it fails."""
     try:
         service.observe_at_once.look(None)
     except ObservationFailed as failure:
@@ -373,13 +450,22 @@ def _is_installed(service: Service) -> bool:
     return True
 
 
-def _with_rules(
-    nodes: Sequence[NodeRow], found: dict[str, Any], held: Sequence[ServiceTasks]
+def _add_blocking_rules(
+    nodes: Sequence[NodeRow], status: dict[str, Any], held_services: Sequence[ServiceTasks]
 ) -> tuple[NodeRow, ...]:
-    """Give each due node the rule that holds it. ``held``: the services of a hold."""
-    due, progress = get_mapping(found, "due"), get_mapping(get_mapping(found, "execution"), MARK)
-    outdated = {task for one in held for task in one.outdated}
-    rules = {one["address"]: due.get("rule") for one in due.get("nodes", ())}
-    rules |= {one.address: Rule.HELD.value for one in nodes if one.task in outdated}
-    rules |= {one["address"]: one["rule"] for one in progress.get("due", ())}
-    return tuple(replace(one, waits_for=rules.get(one.address) or "") for one in nodes)
+    """Set each row's ``waits_for`` to the guard rule that delays the node's replacement.
+
+    The running execution's rules take precedence, then a hold on ``held_services``, and then the
+    rule for nodes that are due for maintenance.
+    """
+    maintenance, progress = (
+        get_mapping(status, "due"),
+        get_mapping(get_mapping(status, "execution"), MARK),
+    )
+    outdated = {task for service in held_services for task in service.outdated}
+    rule_by_address = {
+        node["address"]: maintenance.get("rule") for node in maintenance.get("nodes", ())
+    }
+    rule_by_address |= {row.address: Rule.HELD.value for row in nodes if row.task in outdated}
+    rule_by_address |= {node["address"]: node["rule"] for node in progress.get("due", ())}
+    return tuple(replace(row, waits_for=rule_by_address.get(row.address) or "") for row in nodes)

@@ -1,4 +1,7 @@
-"""Chooses the configuration that a command acts on. For a guard that is the installed one."""
+"""Reads the configuration stored in a guard's stack, and compares it with the local file.
+
+A guard's commands act on the installed configuration, not on the file.
+"""
 
 from __future__ import annotations
 
@@ -32,53 +35,61 @@ def named(account: Account, name: str) -> Configuration:
             f"--guard: stack {Names(name).stack} has no stored configuration. Pass the "
             f"configuration file with --config, or {UPGRADE}"
         )
-    return _stored(guard)
+    return _parse_stored_configuration(guard)
 
 
-def _stored(guard: InstalledGuard) -> Configuration:
+def _parse_stored_configuration(guard: InstalledGuard) -> Configuration:
+    """Parse a guard's stored configuration, taking ``names.by_region`` from the stack itself."""
     stored = from_stored(guard.stored, Names(guard.name).stack)
     return replace(stored, given_names=replace(stored.given_names, by_region=guard.by_region))
 
 
-def guard_of(account: Callable[[], Account], written: Configuration) -> InstalledGuard | None:
-    """Return the guard with the name in a file. ``None``: there is no such stack. Raises
-    ``ObservationFailed``, and ``InvalidRequest`` if that guard is another cluster's."""
-    names = written.names
+def guard_of(
+    account: Callable[[], Account], local_configuration: Configuration
+) -> InstalledGuard | None:
+    """Return the guard that the configuration file names, or ``None`` if it has no stack.
+
+    Raises ``ObservationFailed``, and ``InvalidRequest`` if that guard protects other ECS services
+    that still exist.
+    """
+    names = local_configuration.names
     with readable_errors(names):
         guard = read_guard(account().client("cloudformation", READ_SECONDS), names.root)
-    if guard is None or guard.covers(names.cluster, written.ecs_services):
+    if guard is None or guard.covers(names.cluster, local_configuration.ecs_services):
         return guard
     if has_services(account().client("ecs"), guard):
         raise InvalidRequest(
             f"guard {names.root} already protects {guard.place}, but this configuration file "
-            f"describes {names.cluster}/{','.join(written.ecs_services)}. Choose a different "
+            f"describes {names.cluster}/{','.join(local_configuration.ecs_services)}. Choose a different "
             "service.name"
         )
     return guard
 
 
 def configuration_of(guard: InstalledGuard | None) -> Configuration | None:
-    """Return what a guard has stored; ``None``: nothing that this release can read."""
+    """Return a guard's stored configuration, or ``None`` if this release can't read one."""
     if guard is None or not guard.stored:
         return None
     try:
-        return _stored(guard)
+        return _parse_stored_configuration(guard)
     except InvalidConfiguration:
         return None
 
 
-def changed_keys(installed: Configuration | None, written: Configuration) -> dict[str, Any]:
+def changed_keys(
+    installed: Configuration | None, local_configuration: Configuration
+) -> dict[str, Any]:
     """Return each key that the file would change, with both values."""
-    found = differences(installed, written) if installed else {}
-    return {key: {"from": old, "to": new} for key, (old, new) in found.items()}
+    changes = differences(installed, local_configuration) if installed else {}
+    return {key: {"from": old, "to": new} for key, (old, new) in changes.items()}
 
 
 def key_lines(changed: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a line for each of these keys."""
+    """Yield a ``key: old → new`` line for each changed key, with the change's effect if known."""
 
-    def shown(value: Any) -> str:
+    def format_value(value: Any) -> str:
         return "not set" if value is None else json.dumps(value, ensure_ascii=False)
 
     for key, values in changed.items():
         effect = f" ({values['effect']})" if "effect" in values else ""
-        yield f"  {key}: {shown(values['from'])} → {shown(values['to'])}{effect}"
+        yield f"  {key}: {format_value(values['from'])} → {format_value(values['to'])}{effect}"

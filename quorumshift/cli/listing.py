@@ -31,8 +31,11 @@ if TYPE_CHECKING:
 _WORKERS = 25
 
 
-class _Reader(Wiring):
-    """The wiring of a command, from the settings of a guard's own functions."""
+class _GuardReader(Wiring):
+    """Reads one guard, using the settings of its Lambda functions instead of a local file.
+
+    Each ``read_`` method returns some of the fields of a ``GuardRow``.
+    """
 
     def __init__(self, guard: InstalledGuard, client: Callable[..., Client]) -> None:
         super().__init__(Settings.read(guard.variables), client)
@@ -41,9 +44,11 @@ class _Reader(Wiring):
 
     @property
     def context(self) -> Context:
+        """The engine's dependencies, extended with access to the guard's executions."""
         return super().context._replace(executions=lambda: self.executions)
 
     def phase(self) -> dict[str, Any]:
+        """Return what the guard is doing, such as ``idle``, ``deploying`` or ``held``."""
         if self.settings.observe_only:
             return {"phase": OBSERVING}
         deployments = cast("RollingDeployments", self.deployments)
@@ -58,34 +63,36 @@ class _Reader(Wiring):
         return {"phase": "rolling back" if active.endswith(BACK) else "deploying"}
 
     def troubles(self) -> dict[str, Any]:
-        """Return what the guard has reported, and not yet as over."""
+        """Return the guard's unresolved alerts, or why its DynamoDB table can't be read."""
         deployments = cast("RollingDeployments", self.deployments)
         try:
-            troubles = deployments.store.named(Journal.TROUBLES).newest_first()
+            alerts = deployments.store.named(Journal.TROUBLES).newest_first()
         except Transient:
             gap = None if self._release.predates_table else gap_of_table(deployments)
             return {"trouble": gap.sentence} if gap else {}
-        return {"reported": tuple(sorted(trouble.event for trouble in troubles))}
+        return {"reported": tuple(sorted(alert.event for alert in alerts))}
 
     def health(self) -> dict[str, Any]:
-        seen = (
+        """Return the node counts, and whether there is a quorum (``None`` if that's unknown)."""
+        cluster = (
             ObserveFunction(self.client("lambda"), self.deployments, self.names).look(None).cluster
         )
-        found, quorum = assess(seen, self.policy).evidence, None
-        if find_lost_quorum(seen) or lacks_quorum(seen):
+        evidence, quorum = assess(cluster, self.policy).evidence, None
+        if find_lost_quorum(cluster) or lacks_quorum(cluster):
             quorum = False
-        elif found.leader and found.tolerance is not None and not seen.declared:
-            quorum = found.tolerance >= 0
-        nodes = max(len(found.voters), seen.desired_voters)
-        return {"quorum": quorum, "healthy": len(found.healthy), "nodes": nodes}
+        elif evidence.leader and evidence.tolerance is not None and not cluster.declared:
+            quorum = evidence.tolerance >= 0
+        nodes = max(len(evidence.voters), cluster.desired_voters)
+        return {"quorum": quorum, "healthy": len(evidence.healthy), "nodes": nodes}
 
 
 def rows_of(
     guards: Sequence[InstalledGuard], client: Callable[..., Client]
 ) -> tuple[GuardRow, ...]:
-    """Read all guards side by side. What fails for one does not hide the others."""
+    """Read all guards in parallel. An error appears in its guard's row, and affects no other
+    row."""
 
-    def row_of(guard: InstalledGuard) -> GuardRow:
+    def read_row(guard: InstalledGuard) -> GuardRow:
         row = GuardRow(guard.name, guard.cluster, guard.services, guard.release)
         if not guard.variables:
             return replace(
@@ -94,13 +101,13 @@ def rows_of(
                     "the guard's Lambda functions were not found; check its CloudFormation stack"
                 ),
             )
-        for read in (_Reader.phase, _Reader.troubles, _Reader.health):
+        for read in (_GuardReader.phase, _GuardReader.troubles, _GuardReader.health):
             try:
                 with readable_errors(Names(guard.name)):
-                    row = replace(row, **read(_Reader(guard, client)))
+                    row = replace(row, **read(_GuardReader(guard, client)))
             except ObservationFailed as error:
                 row = replace(row, trouble=str(error))
         return row
 
     with ThreadPoolExecutor(_WORKERS) as pool:
-        return tuple(pool.map(row_of, guards))
+        return tuple(pool.map(read_row, guards))

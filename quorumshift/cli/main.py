@@ -1,6 +1,6 @@
-"""The command ``quorumshift``.
+"""Parses the ``quorumshift`` command line, and runs the chosen command.
 
-Only what the chosen command needs is imported, so that ``--help`` answers at once.
+Only that command's modules are imported, so that ``--help`` responds quickly.
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ JOBS = {
         "complete": "print a shell completion script",
     },
 }
-"""Each job, with the summary of each of its commands."""
-COMMANDS = {name: does for commands in JOBS.values() for name, does in commands.items()}
+"""The headings in ``--help``, each with its commands and their summaries."""
+COMMANDS = {name: summary for commands in JOBS.values() for name, summary in commands.items()}
 _INTRODUCTION = """\
 Deploy consensus clusters on Amazon ECS without losing quorum.
 
@@ -90,7 +90,7 @@ _SHARED_MODULES = {
 }
 """Module of :mod:`quorumshift.cli.commands` → the commands that it defines, each with a function
 ``add_NAME``. Every other command has a module of its own name, with a function ``add_to``."""
-_ELSEWHERE = {
+_EQUIVALENT_COMMANDS = {
     "abort": "stop",
     "apply": "deploy",
     "cancel": "stop",
@@ -101,7 +101,7 @@ _ELSEWHERE = {
     "undo": "rollback",
 }
 """A command of other tools (Argo Rollouts, ecspresso, Terraform) → our equivalent."""
-_WEAKENING = frozenset(
+_UNSAFE_OPTIONS = frozenset(
     {
         *(
             "--allow-degraded",
@@ -118,10 +118,11 @@ _WEAKENING = frozenset(
         *("--now", "--override-freeze", "--replace", "--skip", "--skip-check", "--yes"),
     }
 )
-"""Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""
-_ALL = "Run `quorumshift --help` to list all commands"
+"""Options that turn off a safeguard. They're never suggested, since people paste suggestions
+without reading them."""
+_HELP_HINT = "Run `quorumshift --help` to list all commands"
 _ECS_DEPLOYMENT_ID = re.compile(r"(?=.*[A-Z])[\w-]{21}")
-"""It may begin with a hyphen. No option has a capital letter."""
+"""Such an ID may begin with a hyphen. The capital letter distinguishes it from every option."""
 
 
 class Parser(argparse.ArgumentParser):
@@ -134,28 +135,30 @@ class Parser(argparse.ArgumentParser):
         )
 
     def _parse_optional(self, arg_string: str) -> Any:
-        """Do not take a deployment's id for an option."""
+        """Treat an ECS deployment ID as a value, even if it begins with a hyphen."""
         if _ECS_DEPLOYMENT_ID.fullmatch(arg_string):
             return None
         return super()._parse_optional(arg_string)
 
 
 class _TopParser(Parser):
-    """Lists the commands by job, which argparse cannot do."""
+    """Lists the commands in groups, which argparse can't do."""
 
     def format_help(self) -> str:
-        jobs = (
-            "\n".join((f"{job}:", *(f"    {name:<11}{does}" for name, does in commands.items())))
-            for job, commands in JOBS.items()
+        sections = (
+            "\n".join(
+                (f"{heading}:", *(f"    {name:<11}{summary}" for name, summary in commands.items()))
+            )
+            for heading, commands in JOBS.items()
         )
         return "\n\n".join(
-            (f"{self.format_usage()}\n{self.description}", *jobs, f"{self.epilog}\n")
+            (f"{self.format_usage()}\n{self.description}", *sections, f"{self.epilog}\n")
         )
 
 
 def parser(only: str | None = None) -> argparse.ArgumentParser:
     """Build the parser. With ``only``, just that command is imported and gets its options."""
-    top = _TopParser(
+    top_parser = _TopParser(
         prog="quorumshift",
         usage="%(prog)s COMMAND [options]",
         description=_INTRODUCTION,
@@ -163,57 +166,63 @@ def parser(only: str | None = None) -> argparse.ArgumentParser:
         "`quorumshift --version` shows the version.",
         allow_abbrev=False,
     )
-    top.add_argument("--version", action="store_true", help="show the version and exit")
-    commands = top.add_subparsers(
+    top_parser.add_argument("--version", action="store_true", help="show the version and exit")
+    commands = top_parser.add_subparsers(
         title="commands", dest="verb", metavar="COMMAND", parser_class=Parser
     )
-    for command, does in COMMANDS.items():
-        added = commands.add_parser(
-            command, prog=f"quorumshift {command}", help=does, description=does, allow_abbrev=False
+    for command, summary in COMMANDS.items():
+        command_parser = commands.add_parser(
+            command,
+            prog=f"quorumshift {command}",
+            help=summary,
+            description=summary,
+            allow_abbrev=False,
         )
-        if only in (None, command) and (add := _adds(command)):
-            add(added)
-            _ignore_case(added)
-    return top
+        if only in (None, command) and (add_options := _import_option_adder(command)):
+            add_options(command_parser)
+            _ignore_case_of_choices(command_parser)
+    return top_parser
 
 
-def _ignore_case(command: argparse.ArgumentParser) -> None:
-    """Take an option's fixed words in any case, as the configuration does."""
+def _ignore_case_of_choices(command: argparse.ArgumentParser) -> None:
+    """Make each option's choices case-insensitive, as they are in the configuration file."""
     for action in command._actions:
         if action.choices and action.type is None:
-            spellings = {str(one).lower(): one for one in action.choices}
-            action.type = lambda word, known=spellings: known.get(word.lower(), word)
+            spellings = {str(choice).lower(): choice for choice in action.choices}
+            action.type = lambda word, choices=spellings: choices.get(word.lower(), word)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
-    given = sys.argv[1:] if arguments is None else list(arguments)
-    if given[:1] == ["continue"]:  # AWS's word for it, with both engines
-        given[0] = "approve"
-    command = given[0] if given else ""
+    argv = sys.argv[1:] if arguments is None else list(arguments)
+    if argv[:1] == ["continue"]:  # the term that both CodeDeploy and ECS use for approving
+        argv[0] = "approve"
+    command = argv[0] if argv else ""
     if command == "--version":
         from importlib.metadata import version  # reading it takes time
 
         put_out(f"quorumshift {version('quorumshift')}")
         return ExitCode.DEPLOYED
     if command not in COMMANDS and command not in ("-h", "--help"):
-        line = one_line(f"quorumshift: {_no_command(command)}")
+        line = one_line(f"quorumshift: {_explain_unknown_command(command)}")
         print(wrap_for_terminal(line, sys.stderr), file=sys.stderr, flush=True)
         return ExitCode.USAGE
-    if command == REHEARSE and _adds(REHEARSE) is None:
+    if command == REHEARSE and _import_option_adder(REHEARSE) is None:
         from quorumshift.cli.installation import why_no_rehearsals
 
         return report_exit(REHEARSE, why_no_rehearsals(), ExitCode.USAGE)
-    top = parser(command)
-    options, unknown = top.parse_known_args(given)
+    top_parser = parser(command)
+    options, unknown = top_parser.parse_known_args(argv)
     if unknown:
         return report_exit(
-            command, _no_option(command, unknown[0], _options(top, command)), ExitCode.USAGE
+            command,
+            _explain_unknown_argument(command, unknown[0], _options(top_parser, command)),
+            ExitCode.USAGE,
         )
     return int(options.run(options))
 
 
-def _adds(command: str) -> Any:
+def _import_option_adder(command: str) -> Any:
     """Import the function that defines a command's options; ``None`` if it is not installed."""
     for module, commands in _SHARED_MODULES.items():
         if command in commands:
@@ -225,33 +234,40 @@ def _adds(command: str) -> Any:
     return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.verb").add_to
 
 
-def _options(top: argparse.ArgumentParser, command: str) -> list[str]:
-    (commands,) = (one for one in top._actions if isinstance(one, argparse._SubParsersAction))
-    return [text for action in commands.choices[command]._actions for text in action.option_strings]
+def _options(top_parser: argparse.ArgumentParser, command: str) -> list[str]:
+    """Return every option that ``command`` accepts, such as ``--config``."""
+    (commands,) = (
+        action for action in top_parser._actions if isinstance(action, argparse._SubParsersAction)
+    )
+    return [
+        option for action in commands.choices[command]._actions for option in action.option_strings
+    ]
 
 
-def _no_command(word: str) -> str:
+def _explain_unknown_command(word: str) -> str:
     if not word:
-        return f"a command is required, such as `quorumshift doctor`. {_ALL}"
+        return f"a command is required, such as `quorumshift doctor`. {_HELP_HINT}"
     if word.startswith("-"):
-        return f"put the command before {word}, as in `quorumshift status {word}`. {_ALL}"
-    return f"unknown command {word!r}.{_nearest(_ELSEWHERE.get(word, word), COMMANDS)} {_ALL}"
+        return f"put the command before {word}, as in `quorumshift status {word}`. {_HELP_HINT}"
+    return f"unknown command {word!r}.{_suggest_closest(_EQUIVALENT_COMMANDS.get(word, word), COMMANDS)} {_HELP_HINT}"
 
 
-def _no_option(command: str, word: str, known: Iterable[str]) -> str:
-    every = f"Run `quorumshift {command} --help` to list all options"
+def _explain_unknown_argument(command: str, word: str, valid_options: Iterable[str]) -> str:
+    help_hint = f"Run `quorumshift {command} --help` to list all options"
     if not word.startswith("-"):
-        return f"unexpected argument {word!r}. {every}"
+        return f"unexpected argument {word!r}. {help_hint}"
     option = word.partition("=")[0]
-    return f"unknown option {option}.{_nearest(option, known)} {every}"
+    return f"unknown option {option}.{_suggest_closest(option, valid_options)} {help_hint}"
 
 
-def _nearest(word: str, known: Iterable[str]) -> str:
+def _suggest_closest(word: str, candidates: Iterable[str]) -> str:
+    """Return a "Did you mean" sentence, or an empty string if there's no close and safe match."""
     from difflib import get_close_matches
 
-    bare = {one.lstrip("-"): one for one in known}  # the dashes make all options look alike
-    found = [bare[one] for one in get_close_matches(word.lstrip("-"), bare, 1)]
-    return f" Did you mean {found[0]}?" if found and found[0] not in _WEAKENING else ""
+    # Compare without the dashes, which make all options look alike.
+    by_bare_name = {name.lstrip("-"): name for name in candidates}
+    matches = [by_bare_name[name] for name in get_close_matches(word.lstrip("-"), by_bare_name, 1)]
+    return f" Did you mean {matches[0]}?" if matches and matches[0] not in _UNSAFE_OPTIONS else ""
 
 
 if __name__ == "__main__":

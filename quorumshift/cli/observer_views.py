@@ -1,4 +1,4 @@
-"""What the commands show and refuse while a guard only observes."""
+"""Implements ``Views`` for a guard in observe-only mode, which reports but never locks a task."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import Hold
     from quorumshift.report.nodes import NodeRow
 
-_ALLOWED = (
+_ALLOWED_COMMANDS = (
     *("status", "verify", "plan", "history", "report", "watch"),
     *("doctor", "policy", "probe", "install", "uninstall"),
 )
@@ -34,8 +34,11 @@ _ALLOWED = (
 
 class ObserverViews(GuardViews):
     def why_refused(self, command: str) -> str:
-        """``unlock`` must still release a lock that a guard has left."""
-        if command in _ALLOWED:
+        """Return why this command isn't allowed in observe-only mode, or an empty string if it is.
+
+        ``unlock`` is allowed while any task still has a lock that an active guard left behind.
+        """
+        if command in _ALLOWED_COMMANDS:
             return ""
         if command == "recover" and self.service.configuration.raft.snapshot_days:
             return ""  # it only prints the steps
@@ -45,33 +48,41 @@ class ObserverViews(GuardViews):
         return f"nothing was changed: {REFUSAL}"
 
     def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
-        observation, limits = as_the_guard_sees(self.service, seen, self._reader.services())
-        sample = sample_of(observation, limits)
+        """Return the ``status`` keys for the quorum, problems (``gaps``) and advice (``next``).
+
+        If nothing is wrong, the advice explains how to start guarding the cluster.
+        """
+        guard_observation, settings = as_the_guard_sees(self.service, seen, self._reader.services())
+        sample = sample_of(guard_observation, settings)
         gap = gap_of_table(self._deployments)  # the other gaps are about locks
         advice = advice_for(sample) or (f"{gap.fix}. {gap.cause}" if gap else "")
-        found = {"gaps": to_json((gap,) if gap else ()), "quorum": sample.quorum}
+        fields = {"gaps": to_json((gap,) if gap else ()), "quorum": sample.quorum}
         if advice and sample.down:  # a node without a task may have no row
-            advice += f". {condition_text(sample, observation)}"
+            advice += f". {condition_text(sample, guard_observation)}"
         if advice:
-            return found | {"next": advice}
+            return fields | {"next": advice}
         if not sample.nodes:  # `install` needs nodes that answer
-            return found | {"next": "nothing; the cluster is scaled to zero", "nextCommand": None}
-        return found | {"next": f"to guard the cluster, {HOW_TO_GUARD}", "nextCommand": None}
+            return fields | {"next": "nothing; the cluster is scaled to zero", "nextCommand": None}
+        return fields | {"next": f"to guard the cluster, {HOW_TO_GUARD}", "nextCommand": None}
 
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
+        """Add the guard's latest report on what it observed to the ``status`` document.
+
+        The fields about locks, holds and pauses are cleared, because they don't apply in this mode.
+        """
         report = "unknown: cannot read the guard's DynamoDB table"
-        seen = None
+        state = None
         with contextlib.suppress(Transient):
-            seen = self._deployments.store.named(Journal.SIGHTINGS).read()
-            report = seen.report if seen else ""
+            state = self._deployments.store.named(Journal.SIGHTINGS).read()
+            report = state.report if state else ""
         nodes = tuple(replace(row, why_unlocked="") for row in nodes)
         return found | {
             "observeOnly": True,
             "snapshots": to_json(snapshot_status(self.service)),
             "observed": report,
-            "observing": [*seen.tally.services] if seen and seen.tally else [],
+            "observing": [*state.tally.services] if state and state.tally else [],
             "nodes": found["nodes"] and to_json(nodes),
             "risk": " ".join(f"{risk}." for risk in self._reader.risks()),
             "hold": None,
@@ -87,6 +98,7 @@ class ObserverViews(GuardViews):
         return super().plan(options)
 
     def why_needed(self) -> str:
+        """Return no reason, because no deployment depends on an observe-only guard."""
         return ""
 
 

@@ -1,4 +1,4 @@
-"""Where a command's results and pictures go."""
+"""Prints a command's results, and detects what the terminal can display."""
 
 from __future__ import annotations
 
@@ -23,14 +23,17 @@ def encode_everything() -> None:
 
 
 def put_text(text: str) -> None:
-    """Print a result for people, whose sentences may be folded."""
+    """Print prose on standard output, wrapping long lines if that is a terminal."""
     put_out(wrap_for_terminal(text, sys.stdout))
 
 
 def put_out(text: str, colours: Mapping[str, str] | None = None) -> None:
-    """Print a result with its lines as they are. ``colours``: see ``coloured``."""
+    """Print text on standard output without wrapping it, and with control characters escaped.
+
+    ``colours`` maps regular expressions to the ANSI colour codes for the text that they match.
+    """
     try:
-        print(coloured(text, colours if colours and _shows_colours() else {}), flush=True)
+        print(coloured(text, colours if colours and _can_use_colours() else {}), flush=True)
     except OSError as error:
         # The pipe was closed (EINVAL on Windows). The exit code still reports the result.
         if not isinstance(error, BrokenPipeError) and error.errno != errno.EINVAL:
@@ -38,7 +41,7 @@ def put_out(text: str, colours: Mapping[str, str] | None = None) -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _shows_colours() -> bool:
+def _can_use_colours() -> bool:
     """Whether standard output is a terminal, and nobody has switched colours off
     (https://no-color.org)."""
     plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
@@ -46,7 +49,7 @@ def _shows_colours() -> bool:
 
 
 def drawable(stream: TextIO) -> bool:
-    """Whether a picture can be drawn on ``stream``."""
+    """Return whether ``stream`` is a terminal that can show the live deployment display."""
     if not stream.isatty():
         return False
     from quorumshift.report.terminal import can_draw

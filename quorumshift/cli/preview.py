@@ -1,5 +1,9 @@
-"""Gathers what a deployment would do, without changing anything, and fits a request to the release
-of the deployed stacks."""
+"""Previews a deployment without changing anything, and adapts its request to older stacks.
+
+A preview's *refusals* block the deployment, while its *warnings* and *notes* only inform. In a
+``Choice``, ``live`` is the revision that is serving, and ``base`` is the revision to deploy or
+copy.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,7 @@ from quorumshift.usecases.revisions import Choice, Revisions
 from quorumshift.usecases.serving_image import SKIP_REFUSAL, is_serving_image
 
 _NOT_BUILT = "(not built yet)"
-_LOOKS_BACK = 5
+_MAX_RECENT_EXECUTIONS = 5
 """How many executions are searched for a rollback of the same image. Each costs two calls, and a
 repeat usually follows soon."""
 
@@ -53,68 +57,80 @@ class DefinitionFile:
 
 
 def gather(service: Service, request: Request, file: DefinitionFile | None = None) -> Preview:
-    """Preview what ``request`` would do now. ``file`` gets the digest of its image.
+    """Preview what ``request`` would do now, with every reason why it would be refused.
 
-    Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
+    This pins the image in ``file`` to its digest. Raises ``ObservationFailed``, and
+    ``InvalidRequest`` if the requested image or revision doesn't exist.
     """
     if request.allow_degraded and (why := service.engine.refusals.get("--allow-degraded")):
         raise InvalidRequest(f"--allow-degraded: {why}")
     views = service.views
-    choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
-    live, after = choice.live, None if choice.needs_copy else choice.base
+    choice, differences = (
+        _resolve_file(service, request, file) if file else _resolve_request(service, request)
+    )
+    live, target_revision = choice.live, None if choice.needs_copy else choice.base
     hold = views.hold()
     active = None if hold else service.deployments.active()
-    replaces = bool(active) and request.when_busy == REPLACE
-    refusals, notes = ([], []) if replaces else _check_busy(service, request, active)
+    replaces_active = bool(active) and request.when_busy == REPLACE
+    refusals, notes = ([], []) if replaces_active else _check_busy(service, request, active)
     refusals += choice.refusals or _check_skipped_steps(service, request, choice)
-    refusals += _frozen(service, request)
+    refusals += _check_freeze(service, request)
     if choice.image and choice.image != service.definitions.image(live):
-        notes += _rolled_back(service, choice.image)
+        notes += _note_earlier_rollback(service, choice.image)
     if request.skip_snapshot:
         notes.append("no snapshot will be saved before this deployment")
     if request.skip_bake:
         notes.append(f"the bake time is skipped, so {RISKS_OF_SKIPPING[Rule.BAKING]}")
-    notes += _pre_deploy_notes(service, request)
-    rings = ringing(service)
+    notes += _describe_pre_deploy_steps(service, request)
+    firing_alarms = ringing(service)
     if request.allow_degraded:
         ignored = [] if active else service.find_blue_alarms()
-        rings = tuple(alarm for alarm in rings if alarm.name not in ignored)
+        firing_alarms = tuple(alarm for alarm in firing_alarms if alarm.name not in ignored)
         names = f" ({', '.join(ignored)})" if ignored else ""
         notes.append(
             f"the old nodes need only a quorum, and their target group's alarms are ignored{names}"
         )
     if request.ignore_alarms:
-        notes += _ignored(rings)
+        notes += _note_ignored_alarms(firing_alarms)
     elif request.ignore_firing_alarms:
-        notes += [f"alarm {one.name} is already firing and will be ignored" for one in rings]
-    elif (hold and not hold.frozen) or (rings and views.repairs(replace(request, as_served=False))):
-        notes += [f"alarm {one.name} is already firing, so it will be ignored" for one in rings]
-    elif replaces:
-        notes += [_must_end(alarm) for alarm in rings]
+        notes += [
+            f"alarm {alarm.name} is already firing and will be ignored" for alarm in firing_alarms
+        ]
+    elif (hold and not hold.frozen) or (
+        firing_alarms and views.repairs(replace(request, as_served=False))
+    ):
+        notes += [
+            f"alarm {alarm.name} is already firing, so it will be ignored"
+            for alarm in firing_alarms
+        ]
+    elif replaces_active:
+        notes += [_format_alarm_must_clear_note(alarm) for alarm in firing_alarms]
     else:
-        refusals += [_stops(alarm) for alarm in rings]
+        refusals += [_format_alarm_refusal(alarm) for alarm in firing_alarms]
     handover = ""
     if hold:
         notes.append(f"this deployment replaces {hold.deployment}, which is held: {hold.cause}")
     elif active is None:
-        order = views.order(request)
-        handover = order.summary
-        refusals += [_busy(order.busy)] if order.busy else order.refusals
-        notes += order.waits
-        choice = replace(choice, warnings=(*choice.warnings, *order.warnings))
-    found = Preview(
+        forecast = views.order(request)
+        handover = forecast.summary
+        refusals += [_format_busy_refusal(forecast.busy)] if forecast.busy else forecast.refusals
+        notes += forecast.waits
+        choice = replace(choice, warnings=(*choice.warnings, *forecast.warnings))
+    preview = Preview(
         before=live,
-        after=after,
+        after=target_revision,
         image=choice.image or None,
-        changes=differ,
+        changes=differences,
         config=request.deployment_config,
         steps=(),
         termination_minutes=0,
         handover=handover,
-        irreversible=request.irreversible and (after != live or choice.tag_moved),
+        irreversible=request.irreversible and (target_revision != live or choice.tag_moved),
         bake_minutes=service.configuration.deployment.bake_minutes,
         approve=request.approval,
-        replaces=f"deployment {active}{_whose(service)}" if replaces else "",
+        replaces=f"deployment {active}{_format_running_execution(service)}"
+        if replaces_active
+        else "",
         refusals=tuple(refusals),
         notes=tuple(notes),
         warnings=(
@@ -124,10 +140,10 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         ),
         account=service.account.id,
         region=service.account.region,
-        asked=_asked(request, file),
+        asked=_describe_request(request, file),
         as_served=choice.as_served,
     )
-    return views.preview(found, request, choice, file=file.contents if file else None)
+    return views.preview(preview, request, choice, file=file.contents if file else None)
 
 
 def report_drift(
@@ -152,11 +168,15 @@ def _warn_of_second_rollback(service: Service, request: Request, choice: Choice)
     if not request.is_rollback:
         return []
     for past in _read_recent_executions(service):
-        revision, asked = past["revision"] or {}, past["request"]
+        revision, past_request = past["revision"] or {}, past["request"]
         if (revision.get("from"), revision.get("to")) != (choice.base, choice.live):
             continue
-        went_down = revision_number(choice.live) < revision_number(choice.base)
-        if went_down or asked.get("asServed") or asked.get("taskDefinition") == PREVIOUS:
+        deployed_older_revision = revision_number(choice.live) < revision_number(choice.base)
+        if (
+            deployed_older_revision
+            or past_request.get("asServed")
+            or past_request.get("taskDefinition") == PREVIOUS
+        ):
             return [
                 f"this would restore {choice.base.rpartition('/')[2]}, the version that was just "
                 "rolled back. To go further back, find a revision with `quorumshift history`, and "
@@ -166,14 +186,15 @@ def _warn_of_second_rollback(service: Service, request: Request, choice: Choice)
 
 
 def _warn_of_needless_rollback(service: Service, request: Request, choice: Choice) -> list[str]:
-    """Return a warning if this rollback would undo the version before the latest release."""
+    """Return a warning if the latest release never finished, so that this rollback would undo the
+    version before it."""
     if not request.is_rollback or choice.base == choice.live:
         return []
     return warn_of_unfinished_release(_read_recent_states(service), choice.live, choice.base)
 
 
 def _read_recent_states(service: Service) -> Iterator[tuple[ExecutionResult, DeployState]]:
-    for execution in service.executions.newest(_LOOKS_BACK):
+    for execution in service.executions.newest(_MAX_RECENT_EXECUTIONS):
         place = service.executions.place(execution.id)
         yield ending(execution.status, place), DeployState.read(place.document)
 
@@ -188,19 +209,26 @@ def _check_skipped_steps(service: Service, request: Request, choice: Choice) -> 
     return [SKIP_REFUSAL]
 
 
-def _pre_deploy_notes(service: Service, request: Request) -> list[str]:
-    what = "runs before any new task starts" if request.runs_pre_deploy else "is skipped"
+def _describe_pre_deploy_steps(service: Service, request: Request) -> list[str]:
+    effect = "runs before any new task starts" if request.runs_pre_deploy else "is skipped"
     steps = (check for check in service.configuration.checks if check.is_pre_deploy)
-    return [f'pre-deploy step "{step.name}" {what}' for step in steps]
+    return [f'pre-deploy step "{step.name}" {effect}' for step in steps]
 
 
-def _asked(request: Request, file: DefinitionFile | None) -> str:
+def _describe_request(request: Request, file: DefinitionFile | None) -> str:
+    """Describe what the operator asked to deploy, shortening any ARN to its last part."""
     if file:
         return f"{request.what()} in {file.path}" if request.has_image else file.path
     return re.sub(r"arn:\S*/", "", request.what())
 
 
-def _of_request(service: Service, request: Request) -> tuple[Choice, tuple[Change, ...] | None]:
+def _resolve_request(
+    service: Service, request: Request
+) -> tuple[Choice, tuple[Change, ...] | None]:
+    """Choose the revision and image for a request, and list how they differ from the live revision.
+
+    The differences are ``None`` if the only change is a server image that has yet to be built.
+    """
     definitions = service.definitions
     revisions = Revisions(definitions, service.images)
     choice = revisions.choose(request)
@@ -214,24 +242,30 @@ def _of_request(service: Service, request: Request) -> tuple[Choice, tuple[Chang
         return choice, changes(
             definitions.contents(choice.live), revisions.render(choice, _NOT_BUILT)
         )
-    before = (
+    # If the live tag now points to another image, compare digests so that the change is visible.
+    serving_image = (
         with_digest(definitions.image(choice.live), choice.serving_digest)
         if choice.tag_moved
         else ""
     )
     image = service.images.resolve(with_tag(choice.image)) if choice.tag_moved else choice.image
-    differ = changes(definitions.contents(choice.live, before), revisions.render(choice, image))
-    if choice.needs_copy and not differ and not definitions.is_active(choice.live):
-        differ = (Change("status", "deregistered", "active"),)
-    return choice, differ
+    differences = changes(
+        definitions.contents(choice.live, serving_image), revisions.render(choice, image)
+    )
+    if choice.needs_copy and not differences and not definitions.is_active(choice.live):
+        differences = (Change("status", "deregistered", "active"),)
+    return choice, differences
 
 
 def pin_file(
     service: Service, file: DefinitionFile, image: str | None
 ) -> tuple[str, dict[str, Any]]:
-    """Check the file, and put the digest of ``image``, or of its own image, into it. Returns that
-    image, and the contents without their tags. ``image`` is ``PENDING_IMAGE`` before a build.
-    Raises ``InvalidRequest``."""
+    """Validate a task definition file, and pin its server's image to a digest in ``file.contents``.
+
+    ``image`` replaces the file's own image, including in the sidecars that share it. It's
+    ``PENDING_IMAGE`` before a build. Returns the resulting image, and the contents without their
+    resource tags. Raises ``InvalidRequest``.
+    """
     container = service.definitions.container_of_file(file.contents, file.path)
     placeholders = placeholder_containers(file.contents, file.path, has_image=bool(image))
     if placeholders and container not in placeholders:
@@ -245,35 +279,45 @@ def pin_file(
     except InvalidRequest as error:
         raise InvalidRequest(f"{file.path}: {error}. Alternatively, pass --image") from error
     containers = file.contents["containerDefinitions"]
-    sharing = [one for one in containers if image and one.get("image") == container.get("image")]
+    same_image_containers = [
+        other for other in containers if image and other.get("image") == container.get("image")
+    ]
     if image == PENDING_IMAGE:
         container["image"] = image
     elif image or service.images.can_look_up(container["image"]):
         container["image"] = service.images.resolve(image or with_tag(container["image"]))
-    for other in (*placeholders, *sharing):
+    for other in (*placeholders, *same_image_containers):
         other["image"] = container["image"]
-    return container["image"], {key: one for key, one in file.contents.items() if key != "tags"}
+    return container["image"], {key: value for key, value in file.contents.items() if key != "tags"}
 
 
-def _of_file(
+def _resolve_file(
     service: Service, request: Request, file: DefinitionFile
 ) -> tuple[Choice, tuple[Change, ...]]:
+    """Pin and check a task definition file, and list how it differs from the live revision.
+
+    The file has no revision yet, so the returned ``Choice`` uses the live revision as its base.
+    """
     definitions, images, live = service.definitions, service.images, service.definitions.live()
     image, contents = pin_file(service, file, PENDING_IMAGE if request.source else request.image)
-    shown = set_image(contents, find_containers(contents, PENDING_IMAGE), _NOT_BUILT)
-    differ = changes(definitions.contents(live), shown)
+    displayed_contents = set_image(contents, find_containers(contents, PENDING_IMAGE), _NOT_BUILT)
+    differences = changes(definitions.contents(live), displayed_contents)
     refusals = tuple(filter(None, [definitions.why_file_self_promoting(contents, file.path)]))
-    revisions, serves = Revisions(definitions, images), definitions.serving_digest(live)
+    revisions, serving_digest = Revisions(definitions, images), definitions.serving_digest(live)
     warnings = (
         *warn_of_unexpanded_variables(contents, file.path),
         *revisions.warn_of_mutable_tags(contents),
     )
     if request.source:
-        return Choice(live, live, "", needs_copy=True, refusals=refusals, warnings=warnings), differ
+        return Choice(
+            live, live, "", needs_copy=True, refusals=refusals, warnings=warnings
+        ), differences
     if request.image:
         warnings += tuple(warn_of_old_sidecars(contents, image, request.image))
-    choice = Choice(live, live, image, bool(differ), serves, refusals=refusals, warnings=warnings)
-    return revisions.check_replaced_image(choice), differ
+    choice = Choice(
+        live, live, image, bool(differences), serving_digest, refusals=refusals, warnings=warnings
+    )
+    return revisions.check_replaced_image(choice), differences
 
 
 def _check_busy(
@@ -281,68 +325,76 @@ def _check_busy(
 ) -> tuple[list[str], list[str]]:
     """Return the refusals and the notes about a deployment that is running or being prepared."""
     if active is not None:
-        return [_busy(active, _whose(service))], []
-    last = service.executions.latest()
-    if last is None or not last.running:
+        return [_format_busy_refusal(active, _format_running_execution(service))], []
+    latest = service.executions.latest()
+    if latest is None or not latest.running:
         return [], []
-    other = DeployState.read(service.executions.place(last.id).document)
+    other = DeployState.read(service.executions.place(latest.id).document)
     if other.deployment.id:
-        return [], [f"execution {last.name} is still finishing, but its deployment has ended"]
-    if not other.claim.owns:  # a guard or an older stack
+        return [], [f"execution {latest.name} is still finishing, but its deployment has ended"]
+    if not other.claim.owns:  # guards and older stacks don't reserve the service in advance
         return [], [
-            f"execution {last.name} is running but has not created a deployment yet. If it "
+            f"execution {latest.name} is running but has not created a deployment yet. If it "
             "creates one first, your deployment will be refused"
         ]
     if not request.replaces_preparation:
-        return [describe_busy_owner(last.name)], []
-    note = f"execution {last.name} is preparing a deployment, and will be cancelled"
+        return [describe_busy_owner(latest.name)], []
+    note = f"execution {latest.name} is preparing a deployment, and will be cancelled"
     if other.awaits_pre_deploy and request.runs_pre_deploy:
         note += ". If its pre-deploy steps have started, your deployment will wait for them"
     return [], [note]
 
 
-def _rolled_back(service: Service, image: str) -> list[str]:
-    """A note if this image was rolled back when it was deployed last."""
+def _note_earlier_rollback(service: Service, image: str) -> list[str]:
+    """Return a note if this image's most recent deployment was rolled back."""
     from quorumshift.report.pages import last_rollback
 
     return list(filter(None, [last_rollback(_read_recent_executions(service), image)]))
 
 
 def _read_recent_executions(service: Service) -> Iterator[dict[str, Any]]:
+    """Yield the JSON summaries of the recent executions that have ended, newest first."""
     from quorumshift.report.record import record
 
-    ended = (one for one in service.executions.newest(_LOOKS_BACK) if not one.running)
-    return (record(one, service.executions.place(one.id), time.time()) for one in ended)
+    ended = (
+        execution
+        for execution in service.executions.newest(_MAX_RECENT_EXECUTIONS)
+        if not execution.running
+    )
+    return (
+        record(execution, service.executions.place(execution.id), time.time())
+        for execution in ended
+    )
 
 
-def _whose(service: Service) -> str:
-    """The execution that the running deployment most likely belongs to, in brackets."""
-    last = service.executions.latest()
-    return f" ({last.name})" if last is not None and last.running else ""
+def _format_running_execution(service: Service) -> str:
+    """Return `` (NAME)`` for the running execution, which probably owns the active deployment."""
+    latest = service.executions.latest()
+    return f" ({latest.name})" if latest is not None and latest.running else ""
 
 
-def _frozen(service: Service, request: Request) -> list[str]:
-    """Describe the freeze in effect now, as the deployed settings define it."""
-    usual = service.configuration.deployment
-    why = why_frozen(usual.freezes, usual.freeze_time_zone, time.time())
+def _check_freeze(service: Service, request: Request) -> list[str]:
+    """Return a refusal during a freeze, unless the request overrides it or is a rollback."""
+    settings = service.configuration.deployment
+    why = why_frozen(settings.freezes, settings.freeze_time_zone, time.time())
     return [f"{why}; to deploy anyway, add --override-freeze WHY"] * bool(
         why and not (request.override_freeze or request.goes_back)
     )
 
 
-def _busy(active: str, whose: str = "") -> str:
+def _format_busy_refusal(active: str, execution_suffix: str = "") -> str:
     return (
-        f"deployment {active} is in progress{whose}. Wait for it to finish (quorumshift watch), "
+        f"deployment {active} is in progress{execution_suffix}. Wait for it to finish (quorumshift watch), "
         "stop it (quorumshift stop), or replace it (quorumshift deploy --replace)"
     )
 
 
 def ringing(service: Service) -> tuple[Alarm, ...]:
-    """The alarms of the deployment group that fire now."""
-    return tuple(one for one in service.alarms.describe() if one.firing)
+    """Return the deployment's alarms that are in the ALARM state."""
+    return tuple(alarm for alarm in service.alarms.describe() if alarm.firing)
 
 
-def _stops(alarm: Alarm) -> str:
+def _format_alarm_refusal(alarm: Alarm) -> str:
     return (
         f"alarm {alarm.name} is in ALARM state ({alarm.reason}), so the deployment would be "
         "rolled back immediately. To deploy a fix, add --ignore-firing-alarms. To return to the "
@@ -350,7 +402,7 @@ def _stops(alarm: Alarm) -> str:
     )
 
 
-def _must_end(alarm: Alarm) -> str:
+def _format_alarm_must_clear_note(alarm: Alarm) -> str:
     return (
         f"alarm {alarm.name} is in ALARM state ({alarm.reason}). If it is still firing when the "
         "other deployment ends, yours will be rolled back immediately, unless you add "
@@ -358,50 +410,50 @@ def _must_end(alarm: Alarm) -> str:
     )
 
 
-def _ignored(rings: tuple[Alarm, ...]) -> list[str]:
-    names = "; ".join(f"{one.name} ({one.reason})" for one in rings)
-    now = f". Currently in ALARM state: {names}" if rings else ""
-    return [f"this deployment ignores all alarms, so monitor it yourself{now}"]
+def _note_ignored_alarms(firing_alarms: tuple[Alarm, ...]) -> list[str]:
+    names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in firing_alarms)
+    firing_text = f". Currently in ALARM state: {names}" if firing_alarms else ""
+    return [f"this deployment ignores all alarms, so monitor it yourself{firing_text}"]
 
 
-def checked(request: dict[str, Any], usual: Deployment) -> Request:
-    """Read the request as a stack with this configuration would. Raises ``InvalidRequest``."""
+def checked(request: dict[str, Any], defaults: Deployment) -> Request:
+    """Parse the request as a stack with this configuration would. Raises ``InvalidRequest``."""
     return parse_request(
         request,
-        usual.config,
-        irreversible=usual.irreversible,
-        approval=usual.approve,
-        check_strategy=registry.engine(usual.engine).check_strategy,
-        minutes=usual.deadline_minutes - usual.minutes_after_traffic,
+        defaults.config,
+        irreversible=defaults.irreversible,
+        approval=defaults.approve,
+        check_strategy=registry.engine(defaults.engine).check_strategy,
+        minutes=defaults.deadline_minutes - defaults.minutes_after_traffic,
     )
 
 
 def adapt_request_to_stacks(
     service: Service, request: dict[str, Any]
 ) -> tuple[dict[str, Any], str]:
-    """Return what to send, and why the stacks cannot take it; empty: they can.
+    """Drop the redundant keys that older stacks would reject. Return the adapted request, and why
+    the stacks still can't accept it (an empty string if they can).
 
-    If their release cannot be found out, they decide themselves: the first state of an execution
-    refuses an unknown key.
+    If their release is unknown, the stacks decide: an execution's first state refuses unknown keys.
     """
     if request.keys() <= ALWAYS_KNOWN:
         return request, ""
-    stack = service.release
-    known = stack.request_keys if stack else ()
-    sent = without_defaults(request, service.configuration.deployment, known)
-    return sent, stack.refusal(sent) if stack else ""
+    release = service.release
+    supported_keys = release.request_keys if release else ()
+    adapted = without_defaults(request, service.configuration.deployment, supported_keys)
+    return adapted, release.refusal(adapted) if release else ""
 
 
 def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) -> str:
-    """Return why the stacks cannot copy the revision that the request names; empty: they can, or
-    need not. Copying came in the same release as ``asServed``."""
+    """Return why the stacks are too old to copy the requested revision, or an empty string if they
+    can copy it or no copy is needed. Copying came in the same release as ``asServed``."""
     if preview.after and "image" not in request:
         return ""
-    stack = service.release
-    if stack is None or "asServed" in stack.request_keys:
+    release = service.release
+    if release is None or "asServed" in release.request_keys:
         return ""
     return (
-        f"{stack.lacks('copying a named revision')}, or register the copy yourself: "
+        f"{release.lacks('copying a named revision')}, or register the copy yourself: "
         "`quorumshift deploy --task-definition FILE.json`"
     )
 
@@ -409,29 +461,32 @@ def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) 
 def check_source_with_definition(service: Service) -> str:
     """Return why the stacks can't combine a commit with a task definition, or an empty string.
     That combination came in the same release as ``updateSidecars``."""
-    stack = service.release
-    if stack is None or "updateSidecars" in stack.request_keys:
+    release = service.release
+    if release is None or "updateSidecars" in release.request_keys:
         return ""
-    return f"{stack.lacks('--source with --task-definition')}, or build the image and use --image"
+    return f"{release.lacks('--source with --task-definition')}, or build the image and use --image"
 
 
 def without_defaults(
-    request: dict[str, Any], usual: Deployment, keep: Collection[str]
+    request: dict[str, Any], defaults: Deployment, keep: Collection[str]
 ) -> dict[str, Any]:
-    """Leave out the keys that change nothing with this configuration.
+    """Return the request without the newer keys that have no effect with this configuration.
 
-    ``keep``: those that the stacks are known to read. They may have been deployed from another
-    file, and a rollback must not wait for an approval or a freeze that this one lacks.
+    ``keep`` has the keys that the stacks are known to support, which are never dropped. The stacks
+    may have been deployed from another configuration file, and a rollback must not wait for an
+    approval or a freeze that the local file lacks.
     """
     for key in sorted(request.keys() - ALWAYS_KNOWN - set(keep)):
-        rest = {other: value for other, value in request.items() if other != key}
-        if (key == "overrideFreeze" and not usual.freezes) or _same(request, rest, usual):
-            request = rest
+        without_key = {other: value for other, value in request.items() if other != key}
+        if (key == "overrideFreeze" and not defaults.freezes) or _are_equivalent(
+            request, without_key, defaults
+        ):
+            request = without_key
     return request
 
 
-def _same(one: dict[str, Any], other: dict[str, Any], usual: Deployment) -> bool:
+def _are_equivalent(request: dict[str, Any], other: dict[str, Any], defaults: Deployment) -> bool:
     try:
-        return checked(one, usual) == checked(other, usual)
+        return checked(request, defaults) == checked(other, defaults)
     except InvalidRequest:  # another key needs the one that is missing
         return False

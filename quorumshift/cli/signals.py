@@ -1,7 +1,7 @@
-"""Handles the signals that end a command, from its first moment on.
+"""Handles the signals that end a command.
 
-Until a command has started something (``heed``), a signal exits at once. An exception could arrive
-in the middle of an import, and end as a traceback or be swallowed there.
+Until a command calls ``enable_interrupts``, a signal exits the process at once. An exception could
+arrive in the middle of an import, where it would print a traceback or be swallowed.
 """
 
 from __future__ import annotations
@@ -13,12 +13,11 @@ from typing import NoReturn
 
 _NAMES = ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK")  # Windows has the last in place of SIGHUP
 SIGNALS = tuple(getattr(signal, name) for name in _NAMES if hasattr(signal, name))
-_INTERRUPTED = 130
+_INTERRUPTED_EXIT_CODE = 130
 
 
 def heed() -> None:
-    """Make signals raise ``KeyboardInterrupt`` from now on, because there is something to clean
-    up."""
+    """Make signals raise ``KeyboardInterrupt`` from now on, so that the command can clean up."""
     answer_with(interrupt)
 
 
@@ -33,12 +32,15 @@ def interrupt(number: int, _frame: FrameType | None) -> NoReturn:
 def leave(_signal: int, _frame: FrameType | None) -> NoReturn:
     """Handle a signal that arrives before a command has started anything."""
     os.write(2, b"quorumshift: interrupted before the command started\n")
-    os._exit(_INTERRUPTED)
+    os._exit(_INTERRUPTED_EXIT_CODE)
 
 
 def answer_with(handler: signal._HANDLER) -> None:
-    """Install ``handler``. A SIGHUP that ``nohup`` has disabled stays disabled. SIGINT is always
-    handled: shells disable it for background jobs, but whoever sends it to one means it."""
+    """Install ``handler`` for each of ``SIGNALS`` that isn't ignored, as SIGHUP is under ``nohup``.
+
+    SIGINT is always handled: shells ignore it for background jobs, but sending it to such a job is
+    deliberate.
+    """
     for number in SIGNALS:
         if number == signal.SIGINT or signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, handler)

@@ -1,5 +1,8 @@
-"""What the commands show where the engines differ. This is blue/green's; ``Engine.views`` may name
-a module with a subclass."""
+"""The parts of the commands that differ between engines.
+
+``Views`` implements them for blue/green. ``Engine.views`` can name another module, whose ``VIEWS``
+is a subclass. Methods that do nothing here exist for the guard's subclasses to override.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +33,18 @@ if TYPE_CHECKING:
     from quorumshift.usecases.revisions import Choice
 
 Tasks = Mapping[str, Collection[str]]
-"""The name of an ECS service → its tasks."""
+"""The tasks of each ECS service, by service name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """How a deployment would move the votes now. ``busy``: another has just started, so nothing
-    else is known. ``waits``: notes on what it would wait for."""
+    """What would happen to the cluster if a deployment started now.
+
+    ``summary``: how the votes would move.
+    ``refusals``: why the deployment would be refused.
+    ``waits``: notes for the preview, mostly on what the deployment would wait for.
+    ``busy``: the ID of another deployment that has just started. The other fields are then empty.
+    """
 
     summary: str = ""
     refusals: Sequence[str] = ()
@@ -46,19 +54,20 @@ class Order:
 
 
 class Views:
-    """The views of one service."""
+    """Reads and formats the engine-specific information about one service."""
 
     rolls_back_as_served: bool | None = None
-    """``asServed`` in the request of ``rollback``."""
+    """The ``asServed`` value that ``rollback`` sends, which selects images by the digests that ran
+    instead of by their tags."""
 
     def __init__(self, service: Service) -> None:
         self.service = service
 
     def log_overruling(self, how: str, about: str, by: str, why: str) -> None:
-        """Record what an operator has done past a guard's rules. Blue/green has no such log."""
+        """Log that an operator overrode the guard's rules. Blue/green has no such log."""
 
     def actions(self, most: int) -> Sequence[LoggedAction]:
-        """Return a guard's last actions, newest first."""
+        """Return a guard's latest actions, newest first. Blue/green raises ``InvalidRequest``."""
         raise InvalidRequest(
             '--actions requires the "rolling" engine. To see the steps of a blue/green '
             "deployment, run `quorumshift report`"
@@ -73,32 +82,37 @@ class Views:
         return snapshots_of(self.service)
 
     def hold(self) -> Hold | None:
-        """The deployment that is held now."""
+        """Return the held deployment, if any. Only a guard holds deployments."""
         return None
 
     def hung(self, pick: Callable[[ClusterObservation, Tasks], str | None]) -> Node | None:
-        """The node of the task that ``pick`` chooses, if it hangs and may stop at once."""
+        """Return the chosen task's node if it's hung and can be stopped at once (guard only)."""
         return None
 
     def serving(self, healthy: Collection[str] | None) -> tuple[str, str]:
-        """The revision (ARN) that serves, and a sentence on what users reach. ``healthy``: the
-        tasks of the healthy nodes, if they are known."""
+        """Return the live revision's ARN, and a sentence about where the traffic goes.
+
+        ``healthy`` has the tasks of the healthy nodes, if known. Only the guard uses it.
+        """
         return self.service.definitions.live(), self.service.traffic_meter.describe()
 
     def nodes(
         self, seen: ClusterObservation, policy: Policy, *, deploying: bool
     ) -> tuple[tuple[NodeRow, ...], str]:
-        """A row for each node, and the line that counts the tasks."""
+        """Return a table row for each node, and the line that counts the tasks."""
         from quorumshift.report.nodes import count_line, node_rows
 
         return node_rows(seen, policy, deploying=deploying), count_line(seen)
 
     def names(self, seen: ClusterObservation) -> dict[str, str]:
-        """Address → name, for the nodes whose name stays their own."""
+        """Return the nodes' stable display names by address. Blue/green nodes have none."""
         return {}
 
     def health(self, seen: ClusterObservation, gaps: Sequence[ProtectionGap]) -> dict[str, Any]:
-        """The key ``gaps`` of ``status``, and ``next`` if the engine knows better what to do."""
+        """Return the ``gaps`` key of ``status``: the problems that leave the quorum unprotected.
+
+        A subclass may add keys, such as ``next`` to replace the default advice.
+        """
         return {"gaps": to_json(gaps)}
 
     def recommend_repair(self, seen: ClusterObservation) -> str:
@@ -118,20 +132,20 @@ class Views:
         except ObservationFailed as error:
             return None, f"traffic was not checked: {error}"
 
-    def diagnose(self, seen: ClusterObservation) -> dict[str, Any]:
+    def diagnose(self, observation: ClusterObservation) -> dict[str, Any]:
         """Return the optional keys of ``status`` that describe problems between deployments."""
-        problem, unchecked = self.check_traffic(seen)
-        found = {
+        problem, check_error = self.check_traffic(observation)
+        fields = {
             "misrouted": to_json(problem),
-            "trafficUnchecked": unchecked,
-            "repair": self.recommend_repair(seen),
+            "trafficUnchecked": check_error,
+            "repair": self.recommend_repair(observation),
         }
-        return {key: value for key, value in found.items() if value}
+        return {key: value for key, value in fields.items() if value}
 
     def status(
         self, found: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
-        """Complete the document of ``status``, and its nodes."""
+        """Return the ``status`` document and its node rows, with this engine's details added."""
         if not self.service.configuration.raft.snapshot_daily:
             return found, nodes
         from quorumshift.cli.backups import snapshot_status
@@ -139,90 +153,103 @@ class Views:
         return {**found, "snapshots": to_json(snapshot_status(self.service))}, nodes
 
     def plan(self, options: argparse.Namespace) -> tuple[str, bool | None]:
-        """The output of ``plan``, and whether a step is safe; ``None``: there is no plan."""
+        """Return the output of ``plan``, and whether the plan is safe (``None`` if there is
+        none)."""
         from quorumshift.report.plan import as_json, as_text
 
-        found = _prospect(options, self.service)
-        return as_json(found) if options.output == "json" else as_text(found, width()), found.safe
+        plan_preview = _build_plan_preview(options, self.service)
+        return as_json(plan_preview) if options.output == "json" else as_text(
+            plan_preview, width()
+        ), plan_preview.safe
 
     def why_refused(self, command: str) -> str:
-        """Why this command must not run at all; empty: it may."""
+        """Return why this command isn't allowed for the service, or an empty string if it is."""
         return ""
 
     def previous(self) -> str:
-        """The revision (ARN) that ``rollback`` goes to. Raises ``InvalidRequest``."""
+        """Return the ARN of the revision that ``rollback`` deploys. Raises ``InvalidRequest``."""
         return self.service.definitions.resolve(PREVIOUS)
 
     def repairs(self, request: Request) -> bool:
-        """Whether this deployment needs no healthy cluster, and no quiet alarms."""
+        """Return whether the request may deploy despite an unhealthy cluster or firing alarms."""
         return False
 
     def order(self, request: Request) -> Order:
-        """Predict the steps of a deployment that would start now."""
+        """Predict whether a deployment would start now, wait or be refused, and summarise its
+        handover."""
         from quorumshift.domain.handover.steps import PlanDecision
         from quorumshift.report.forecast import preview_handover
         from quorumshift.report.plan import goal_of
 
         cluster = Cluster(self.service)
-        look = cluster.look(None)
-        if look.busy:
-            return Order(busy=look.busy)
-        seen = look.cluster
-        verdict = cluster.verdict(seen)
-        reason = suggest_override(verdict.sentence, seen, cluster.policy)
+        state = cluster.look(None)
+        if state.busy:
+            return Order(busy=state.busy)
+        observation = state.cluster
+        verdict = cluster.verdict(observation)
+        reason = suggest_override(verdict.sentence, observation, cluster.policy)
         refusals = [reason] if verdict.decision is Decision.ABORT else []
         waits = (
             [f"the deployment will wait for the cluster to settle: {reason}"]
             if verdict.decision is Decision.WAIT
             else []
         )
-        if request.allow_degraded and is_degraded(seen, cluster.policy):
-            found = verdict.evidence
+        if request.allow_degraded and is_degraded(observation, cluster.policy):
+            evidence = verdict.evidence
             refusals = []
             waits = [
-                f"the cluster is degraded (healthy voters: {len(found.healthy)}, needed for a "
-                f"quorum: {found.quorum})"
+                f"the cluster is degraded (healthy voters: {len(evidence.healthy)}, needed for a "
+                f"quorum: {evidence.quorum})"
             ]
-        prospect = preview_handover(seen, Colour.GREEN, cluster.dialect, cluster.policy)
-        if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
-            refusals.append(f"the vote handover is blocked: {prospect.plan.sentence}")
-        summary = f"{goal_of(prospect)}; `quorumshift plan` shows each step"
-        order = Order(summary if len(prospect.plan.path) > 1 else "", refusals, waits)
-        return self._add_advice(order, seen)
+        plan_preview = preview_handover(observation, Colour.GREEN, cluster.dialect, cluster.policy)
+        if plan_preview.plan.decision is PlanDecision.BLOCKED and not refusals:
+            refusals.append(f"the vote handover is blocked: {plan_preview.plan.sentence}")
+        summary = f"{goal_of(plan_preview)}; `quorumshift plan` shows each step"
+        forecast = Order(summary if len(plan_preview.plan.path) > 1 else "", refusals, waits)
+        return self._add_advice(forecast, observation)
 
-    def _add_advice(self, order: Order, seen: ClusterObservation) -> Order:
-        """Add what helps, but never a refusal: this deployment may be the fix for an outage."""
+    def _add_advice(self, forecast: Order, observation: ClusterObservation) -> Order:
+        """Add routing warnings and repair advice to the forecast.
+
+        This never adds a refusal, because the deployment may be the fix for an outage.
+        """
         from quorumshift.domain.recovery.repair import recommend_repair
 
-        problem, unchecked = self.check_traffic(seen)
-        refusals, notes, warnings = list(order.refusals), list(order.waits), list(order.warnings)
+        problem, check_error = self.check_traffic(observation)
+        refusals, notes, warnings = (
+            list(forecast.refusals),
+            list(forecast.waits),
+            list(forecast.warnings),
+        )
         if problem:
             warnings.append(f"{problem.cause}. Before you deploy, {problem.fix}")
-        if unchecked:
-            notes.append(unchecked)
-        repair = recommend_repair(seen, self.service.dialect, self.service.policy)
+        if check_error:
+            notes.append(check_error)
+        repair = recommend_repair(observation, self.service.dialect, self.service.policy)
         if repair and refusals:
             refusals[-1] += f" Next: {repair}"
-        elif repair and order.waits:
+        elif repair and forecast.waits:
             notes.append(repair)
-        return replace(order, refusals=refusals, waits=notes, warnings=warnings)
+        return replace(forecast, refusals=refusals, waits=notes, warnings=warnings)
 
     def preview(
         self, found: Preview, request: Request, choice: Choice, *, file: Mapping[str, Any] | None
     ) -> Preview:
-        """Complete the preview of a deployment. ``file``: what is still to be registered."""
-        shifts = self.service.blue_green.traffic_plan(self.service.context)
-        steps = shifts.steps(request.deployment_config)
-        return replace(found, steps=steps, termination_minutes=shifts.termination_minutes())
+        """Add the engine's details to a preview: here, the traffic shifts and the termination wait.
+
+        ``file`` is the task definition that has yet to be registered, if any.
+        """
+        traffic_plan = self.service.blue_green.traffic_plan(self.service.context)
+        steps = traffic_plan.steps(request.deployment_config)
+        return replace(found, steps=steps, termination_minutes=traffic_plan.termination_minutes())
 
     def preview_page(self, preview: Preview) -> str:
-        """The preview as text."""
         from quorumshift.report.pages import preview_page
 
         return preview_page(preview)
 
     def why_needed(self) -> str:
-        """Why ``uninstall`` must wait, as sentences; empty: it need not."""
+        """Return why the stacks can't be removed yet, or an empty string if they can."""
         return ""
 
 
@@ -233,64 +260,72 @@ class BadObservation(Exception):
     """The given file is not an observation."""
 
 
-def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:
+def _build_plan_preview(options: argparse.Namespace, service: Service) -> PlanPreview:
+    """Plan the handover for the live cluster, or for the file in ``--observation``."""
     from quorumshift.registry import server_kind
     from quorumshift.report.forecast import preview_handover
 
     raft = service.configuration.raft
     irreversible = service.configuration.deployment.irreversible
     if options.observation:
-        deployment, look = None, _from_file(options.observation)
+        deployment, state = None, _read_observation_file(options.observation)
     else:
-        deployment, look = _live(options, service)
+        deployment, state = _observe_live_cluster(options, service)
         if deployment:
             irreversible = service.deployments.describe(deployment).irreversible
-    goal = Colour(options.goal) if options.goal else look.goal
-    found = preview_handover(
-        look.cluster, goal, server_kind(raft.dialect).capabilities(raft.without), raft.policy
+    goal = Colour(options.goal) if options.goal else state.goal
+    plan_preview = preview_handover(
+        state.cluster, goal, server_kind(raft.dialect).capabilities(raft.without), raft.policy
     )
-    is_next = found.imagined and found.safe and not (deployment or look.busy)
+    # `imagined` has the green tasks that the plan assumes, because they don't exist yet.
+    is_next_deployment = (
+        plan_preview.imagined and plan_preview.safe and not (deployment or state.busy)
+    )
     return replace(
-        found,
+        plan_preview,
         deployment=deployment,
-        stopped=look.stopped,
+        stopped=state.stopped,
         irreversible=irreversible,
         bake_minutes=service.configuration.deployment.bake_minutes,
-        busy=look.busy,
-        changes=_changes(found, service) if is_next else (),
+        busy=state.busy,
+        changes=_list_planned_changes(plan_preview, service) if is_next_deployment else (),
     )
 
 
-def _changes(prospect: PlanPreview, service: Service) -> tuple[Change, ...]:
+def _list_planned_changes(plan_preview: PlanPreview, service: Service) -> tuple[Change, ...]:
+    """List the changes that the next deployment would make, for the output of ``plan``."""
     from quorumshift.report.forecast import changes
 
-    described = service.configuration
+    configuration = service.configuration
     return changes(
-        prospect.plan.path,
+        plan_preview.plan.path,
         service.blue_green,
-        builds=bool(described.build_project),
-        saves=bool(described.raft.snapshot_days),
-        asks=any(check.function for check in described.checks),
-        runs_commands=described.has_command_steps,
+        builds=bool(configuration.build_project),
+        saves=bool(configuration.raft.snapshot_days),
+        asks=any(check.function for check in configuration.checks),
+        runs_commands=configuration.has_command_steps,
     )
 
 
-def _from_file(name: str) -> ClusterState:
+def _read_observation_file(path: str) -> ClusterState:
     from quorumshift.domain.cluster.state import parse_cluster_state
     from quorumshift.files import BadFile, read_json
 
     try:
-        return parse_cluster_state(read_json(name))
+        return parse_cluster_state(read_json(path))
     except (BadFile, ValueError) as error:
-        where = "standard input" if name == "-" else name
-        what = error.located if isinstance(error, BadFile) else error
-        raise BadObservation(f"{where}: not a valid observation: {what}") from None
+        source = "standard input" if path == "-" else path
+        problem = error.located if isinstance(error, BadFile) else error
+        raise BadObservation(f"{source}: not a valid observation: {problem}") from None
 
 
-def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, ClusterState]:
-    function = service.observe
-    deployment = options.deployment or function.under_way()
-    look = function.look(deployment)
-    if look.busy:  # a deployment started after we queried the engine
-        return look.busy, function.look(look.busy)
-    return deployment, look
+def _observe_live_cluster(
+    options: argparse.Namespace, service: Service
+) -> tuple[str | None, ClusterState]:
+    """Return the ID of the requested or running deployment, if any, and the cluster's state."""
+    observer = service.observe
+    deployment = options.deployment or observer.under_way()
+    state = observer.look(deployment)
+    if state.busy:  # a deployment started after we queried the engine
+        return state.busy, observer.look(state.busy)
+    return deployment, state

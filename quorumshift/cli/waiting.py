@@ -1,6 +1,9 @@
-"""Waits for the guard's verdict on what another tool has deployed.
+"""Waits for the guard's verdict on a deployment that another *tool*, such as Terraform, started.
 
-``quorumshift wait`` and the GitHub action share it, so it needs only the standard library.
+A *record* is an execution's JSON summary, with its result in ``ending`` and the guard's details in
+``nodeByNode``. An execution is *overtaken* if the tool deployed without waiting for it to end.
+
+``quorumshift wait`` and the GitHub action share this module, so it uses only the standard library.
 """
 
 from __future__ import annotations
@@ -26,17 +29,17 @@ UNCHANGED = "Unchanged: no ECS deployment was started."
 NO_QUEUE_IN_OUTAGE = (
     "The cluster is down or rejecting writes, so your deployment will start without waiting."
 )
-_SHOWS_SECONDS = 9.0
+_ECS_VISIBILITY_SECONDS = 9.0
 """How long ECS may take to show a deployment."""
-_NOTICES_SECONDS = 45.0
+_SUPERSEDED_EXIT_SECONDS = 45.0
 """How long an execution may take to end once it is superseded."""
 
 
 class Guard(Protocol):
-    """What waiting needs to know of a guard. Executions are named by their ARNs."""
+    """The queries that waiting makes to a guard. Executions are identified by their ARNs."""
 
     def active(self) -> str:
-        """Return the deployment that is open, held, or not followed yet; empty: there is none."""
+        """Return the ID of the running, held or not yet tracked deployment, or an empty string."""
 
     def executions_after(self, last: str) -> list[str]:
         """Return the executions that have started after ``last``, newest first."""
@@ -48,13 +51,17 @@ class Guard(Protocol):
         """Whether the active deployment is held."""
 
     def given_up_since(self, at: float) -> str:
-        """Return why ECS has given a deployment up since then; empty: it has not."""
+        """Return why ECS abandoned a deployment since the time ``at``, or an empty string."""
 
 
 @dataclass(frozen=True, slots=True)
 class Baseline:
-    """How the guard was before the tool ran, ``at`` these epoch seconds. ``execution``: its newest
-    one. ``active``: the deployment that was unfinished. Each may be empty."""
+    """The guard's state before the tool ran.
+
+    ``at``: when the state was read, in epoch seconds.
+    ``execution``: the newest execution, or an empty string.
+    ``active``: the unfinished deployment, or an empty string.
+    """
 
     at: float
     execution: str
@@ -65,7 +72,7 @@ class Baseline:
 
     @classmethod
     def of(cls, guard: Guard, execution: str, overtaken: str = "") -> Baseline:
-        """Return the baseline of this moment."""
+        """Read the guard's current state. ``execution`` is its newest execution."""
         at = time.time()
         active = guard.active()
         return cls(at, execution, active, bool(active) and guard.is_held(), overtaken)
@@ -73,26 +80,29 @@ class Baseline:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How the waiting has ended."""
+    """The result of waiting for the tool's deployment."""
 
     code: ExitCode
     record: Document | None = None
-    """Of the execution that decides."""
+    """The record of the execution that determined the result."""
     errors: tuple[str, ...] = ()
     """What has gone wrong, beyond what that record says."""
     unchanged: bool = False
 
 
 def wait_for_outcome(
-    guard: Guard, before: Baseline, tool_error: str, deadline: float = math.inf
+    guard: Guard, baseline: Baseline, tool_error: str, deadline: float = math.inf
 ) -> Outcome:
-    """Wait for the verdict, and join it with the tool's own result. ``tool_error``: how the tool
-    has failed; empty: it has not. ``deadline``: in the time of ``time.monotonic``."""
-    outcome = _verdict(guard, before, deadline, tool_failed=bool(tool_error))
-    if outcome.code is ExitCode.ROLLED_BACK and (later := guard.active()):
-        # A script may have taken the bad version on to its next service.
-        why = f"deployment {later} is still in progress or held; see `quorumshift status`"
-        outcome = replace(outcome, errors=(*outcome.errors, why))
+    """Wait for the guard's verdict, and combine it with the tool's own result.
+
+    ``tool_error`` describes the tool's failure, and is empty if it succeeded. ``deadline`` is a
+    ``time.monotonic`` value.
+    """
+    outcome = _wait_for_verdict(guard, baseline, deadline, tool_failed=bool(tool_error))
+    if outcome.code is ExitCode.ROLLED_BACK and (active := guard.active()):
+        # A script may have gone on to deploy the bad version to its next service.
+        message = f"deployment {active} is still in progress or held; see `quorumshift status`"
+        outcome = replace(outcome, errors=(*outcome.errors, message))
     if not tool_error:
         return outcome
     if outcome.record and outcome.code is ExitCode.DEPLOYED:
@@ -105,68 +115,81 @@ def wait_for_outcome(
     return replace(outcome, code=code, errors=(*outcome.errors, tool_error))
 
 
-def _verdict(guard: Guard, before: Baseline, deadline: float, *, tool_failed: bool) -> Outcome:
-    """Follow each new execution, until one has not deployed or ECS is at rest. A tool that updates
-    one service after the other may cause several."""
-    good = None
-    last = before.execution
-    tool_ended = time.monotonic()
+def _wait_for_verdict(
+    guard: Guard, baseline: Baseline, deadline: float, *, tool_failed: bool
+) -> Outcome:
+    """Follow each new execution, oldest first, until one fails or no deployment is active.
+
+    A tool that updates one service after another may cause several executions. The wait also fails
+    at the deadline, if an earlier deployment is still held, or if no execution tracks the active
+    deployment.
+    """
+    last_success = None
+    last_followed = baseline.execution
+    tool_ended_at = time.monotonic()
     # A running execution may adopt the tool's deployments. Its result stands if no other follows.
-    overtaken = guard.follow(before.overtaken) if before.overtaken else None
+    overtaken = guard.follow(baseline.overtaken) if baseline.overtaken else None
     unfollowed_since = time.monotonic()
     while True:
-        is_shown = time.monotonic() - tool_ended >= _SHOWS_SECONDS
-        # In this order, or a deployment could begin and end between the two.
+        has_ecs_caught_up = time.monotonic() - tool_ended_at >= _ECS_VISIBILITY_SECONDS
+        # Read this before the executions, or a deployment could begin and end between the reads.
         active = guard.active()
-        if later := guard.executions_after(last):
-            last = later[-1]
-            record = guard.follow(last)
-            is_prompt = time.monotonic() - tool_ended < _NOTICES_SECONDS
-            is_own_part = before.active and is_prompt and _may_have_superseded_itself(record)
-            # During a hold, the good version may be just what the tool deploys.
-            was_unfinished = before.was_held or before.overtaken
-            is_revert = was_unfinished and _has_restored(record) and not (good or tool_failed)
-            if not (is_own_part or is_revert) and (failure := _failure(record)):
+        if new_executions := guard.executions_after(last_followed):
+            last_followed = new_executions[-1]
+            record = guard.follow(last_followed)
+            ended_promptly = time.monotonic() - tool_ended_at < _SUPERSEDED_EXIT_SECONDS
+            superseded_by_same_run = (
+                baseline.active and ended_promptly and _may_have_superseded_itself(record)
+            )
+            # During a hold, the tool may deploy the good version on purpose, which is no failure.
+            was_unfinished = baseline.was_held or baseline.overtaken
+            is_revert = (
+                was_unfinished
+                and _has_restored_good_version(record)
+                and not (last_success or tool_failed)
+            )
+            if not (superseded_by_same_run or is_revert) and (failure := _find_failure(record)):
                 return failure
             if record["ending"] == ExecutionResult.DEPLOYED:
-                if good and _is_rollback(record):
-                    why = (
-                        f"your deployment ({good['execution']}) succeeded, but execution "
+                if last_success and _is_rollback(record):
+                    message = (
+                        f"your deployment ({last_success['execution']}) succeeded, but execution "
                         f"{record['execution']} then rolled it back"
                     )
-                    return Outcome(ExitCode.ROLLED_BACK, record, (why,))
-                good = record
+                    return Outcome(ExitCode.ROLLED_BACK, record, (message,))
+                last_success = record
             unfollowed_since = time.monotonic()
             continue
-        if overtaken and not good and is_shown and (not active or guard.is_held()):
-            return _result_of_overtaken(overtaken, guard.given_up_since(before.at))
-        if is_shown and not active:
-            return _at_rest(good, guard.given_up_since(before.at))
+        if overtaken and not last_success and has_ecs_caught_up and (not active or guard.is_held()):
+            return _build_overtaken_outcome(overtaken, guard.given_up_since(baseline.at))
+        if has_ecs_caught_up and not active:
+            return _build_idle_outcome(last_success, guard.given_up_since(baseline.at))
         if active and time.monotonic() >= deadline:
-            return Outcome(ExitCode.BROKEN, errors=(_timed_out("status"),))
-        began_nothing = is_shown and active == before.active
-        if began_nothing and guard.is_held():
-            why = (
+            return Outcome(ExitCode.BROKEN, errors=(_format_timeout("status"),))
+        started_nothing = has_ecs_caught_up and active == baseline.active
+        if started_nothing and guard.is_held():
+            message = (
                 f"nothing new was deployed, and deployment {active} is still held. Run "
                 "`quorumshift status` for the cause and next steps"
             )
-            return Outcome(ExitCode.BROKEN, errors=(why,))
+            return Outcome(ExitCode.BROKEN, errors=(message,))
+        # By now, the periodic reconciler has had two runs in which to start an execution.
         is_overdue = time.monotonic() - unfollowed_since >= 2 * EVERY_SECONDS
-        if is_overdue or (began_nothing and tool_failed):
-            why = (
+        if is_overdue or (started_nothing and tool_failed):
+            message = (
                 f"no Step Functions execution is tracking deployment {active}. Run "
                 "`quorumshift status` to check whether it is held"
             )
-            return Outcome(ExitCode.BROKEN, errors=(why,))
+            return Outcome(ExitCode.BROKEN, errors=(message,))
         time.sleep(PAUSE_SECONDS)
 
 
-def _failure(record: Document) -> Outcome | None:
-    """Return the outcome if this execution rules a success out."""
+def _find_failure(record: Document) -> Outcome | None:
+    """Return the failed outcome if this execution rules out a success, or else ``None``."""
     ending = ExecutionResult(record["ending"])
     if ending is ExecutionResult.RUNNING:
-        return Outcome(ExitCode.BROKEN, record, (_timed_out(f"watch {record['execution']}"),))
-    if _has_restored(record):
+        return Outcome(ExitCode.BROKEN, record, (_format_timeout(f"watch {record['execution']}"),))
+    if _has_restored_good_version(record):
         return Outcome(ExitCode.ROLLED_BACK, record)
     if ending in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
         return None
@@ -174,22 +197,23 @@ def _failure(record: Document) -> Outcome | None:
         "superseded"
     )
     if gave_way and record["execution"].startswith(f"{DUE}-"):
-        return None  # the guard's own replacement says nothing about the tool's version
+        return None  # the guard's own node maintenance says nothing about the tool's version
     return Outcome(code_of(ending), record)
 
 
-def _result_of_overtaken(record: Document, given_up: str) -> Outcome:
-    """Return the outcome if the tool's deployment got no execution of its own."""
-    if not (failure := _failure(record)):
-        return _at_rest(record, given_up)
-    why = (
+def _build_overtaken_outcome(record: Document, ecs_rollback_reason: str) -> Outcome:
+    """Return the overtaken execution's outcome, when the tool's deployment got no execution of its
+    own."""
+    if not (failure := _find_failure(record)):
+        return _build_idle_outcome(record, ecs_rollback_reason)
+    message = (
         f"this is the result of {record['execution']}, which was running when your deployment "
         "began. If you deployed a revert, a rollback is the expected result"
     )
-    return replace(failure, errors=(*failure.errors, why))
+    return replace(failure, errors=(*failure.errors, message))
 
 
-def _has_restored(record: Document) -> bool:
+def _has_restored_good_version(record: Document) -> bool:
     """Whether this execution has brought the good version back after an unfinished deployment."""
     restores = get_mapping(record, "nodeByNode").get("restores")
     return bool(restores and record["ending"] == ExecutionResult.DEPLOYED)
@@ -208,15 +232,15 @@ def _is_rollback(record: Document) -> bool:
     return bool(request.get("asServed")) or request.get("taskDefinition") == PREVIOUS
 
 
-def _at_rest(good: Document | None, given_up: str) -> Outcome:
-    """Return the outcome if no execution has failed. ``good``: the last that has deployed."""
-    if given_up:
-        why = f"ECS rolled back the deployment automatically: {given_up}"
-        return Outcome(ExitCode.ROLLED_BACK, errors=(why,))
-    return Outcome(ExitCode.DEPLOYED, good, unchanged=good is None)
+def _build_idle_outcome(last_success: Document | None, ecs_rollback_reason: str) -> Outcome:
+    """Return the outcome when no execution has failed: a success, unless ECS itself rolled back."""
+    if ecs_rollback_reason:
+        message = f"ECS rolled back the deployment automatically: {ecs_rollback_reason}"
+        return Outcome(ExitCode.ROLLED_BACK, errors=(message,))
+    return Outcome(ExitCode.DEPLOYED, last_success, unchanged=last_success is None)
 
 
-def _timed_out(command: str) -> str:
+def _format_timeout(command: str) -> str:
     return (
         "timed out (--timeout), but the deployment is still running. Check it with "
         f"`quorumshift {command}`"

@@ -1,1 +1,1 @@
-"""Installs and removes the guard through CloudFormation, without the CDK's command or bootstrap."""
+"""Installs and removes the stacks through CloudFormation, without the CDK's CLI or bootstrap."""

@@ -1,7 +1,8 @@
-"""Lists the ARNs of one guard's resources, for its policies.
+"""Lists the ARNs of one guard's resources, for its IAM policies.
 
-Each has its whole name: ``etcd-*`` would also match a team's ``etcd-backup``, and all of the guard
-``etcd-staging``. ``tests/install/test_policies.py`` compares them with the templates.
+The ARNs use full names, because ``etcd-*`` would also match a team's ``etcd-backup``, and every
+resource of a guard named ``etcd-staging``. ``tests/install/test_policies.py`` compares them with
+the templates.
 """
 
 from __future__ import annotations
@@ -11,16 +12,19 @@ from quorumshift.config.settings import bootstrap_table, evidence_group, guard_t
 from quorumshift.function_specs import specs_of
 from quorumshift.names import KEEP, RECONCILE, SLACK
 
-_KEPT_OF_A_NAME = 24
-"""CloudFormation cuts the stack's name short in the names that it generates."""
-_RANDOM_END = "-????????????*"
-"""Such a name ends with twelve random characters or more."""
+_STACK_PREFIX_LENGTH = 24
+"""CloudFormation truncates the stack's name in the resource names that it generates."""
+_RANDOM_SUFFIX = "-????????????*"
+"""A generated name ends with at least twelve random characters."""
 _RULES = ("tasks", "service", "deploy-ended", "handover-ended", "retirement", "draining")
 _ALARMS = ("deploy-failed", "deploy-late", "handover-failed", "handover-late")
 
 
 class GuardArns:
-    """``prefix``: any ARN of the account and region, as ``Account.arn`` makes it."""
+    """Builds the ARNs for each kind of resource that a guard has.
+
+    ``prefix`` is any ARN in the guard's account and region, such as one from ``Account.arn``.
+    """
 
     def __init__(self, configuration: Configuration, prefix: str) -> None:
         _, self._partition, _, self._region, self._account, *_ = prefix.split(":")
@@ -28,17 +32,18 @@ class GuardArns:
         self._names = configuration.names
         self._specs = specs_of(configuration)
 
-    def of(self, service: str, form: str, *names: str) -> list[str]:
-        """Return an ARN for each name. ``form``: the ARN's last part, with ``{}`` for the name."""
-        is_global = service in ("iam", "s3") or form.startswith("dashboard/")
+    def of(self, service: str, template: str, *names: str) -> list[str]:
+        """Return an ARN for each name. ``template`` is the resource part, with ``{}`` for the
+        name."""
+        is_global = service in ("iam", "s3") or template.startswith("dashboard/")
         region = "" if is_global else self._region
         account = "" if service == "s3" else self._account
         start = f"arn:{self._partition}:{service}:{region}:{account}:"
-        return [start + form.format(name) for name in names]
+        return [start + template.format(name) for name in names]
 
     def generated_roles(self, stack: str) -> list[str]:
         """Return the pattern of the roles that CloudFormation names for a stack."""
-        return self.of("iam", "role/{}", f"{_generated(stack)}{_RANDOM_END}")
+        return self.of("iam", "role/{}", f"{_build_generated_name_pattern(stack)}{_RANDOM_SUFFIX}")
 
     def roles(self) -> list[str]:
         """Return the roles of the guard's stack."""
@@ -47,15 +52,18 @@ class GuardArns:
             roles += self.of("iam", "role/{}", self._names.github_role(self._region))
         return roles
 
-    def functions(self, *which: str) -> list[str]:
-        """Return these functions, or all."""
-        return self.of("lambda", "function:{}", *map(self._names.function, which or self._specs))
+    def functions(self, *names: str) -> list[str]:
+        """Return the ARNs of the named Lambda functions, or of all of them by default."""
+        return self.of("lambda", "function:{}", *map(self._names.function, names or self._specs))
 
     def versions(self) -> list[str]:
-        """Return the layer, and the functions' versions that have settings for events."""
+        """Return the ARNs of the Lambda layer, its versions, and the versions of the functions that
+        have settings for asynchronous invocation."""
         (layer,) = self.of("lambda", "layer:{}-libraries", self._names.root)
-        called = self.functions(*(name for name in (RECONCILE, KEEP, SLACK) if name in self._specs))
-        return [layer, *(f"{arn}:*" for arn in (layer, *called))]
+        event_handlers = self.functions(
+            *(name for name in (RECONCILE, KEEP, SLACK) if name in self._specs)
+        )
+        return [layer, *(f"{arn}:*" for arn in (layer, *event_handlers))]
 
     def log_groups(self) -> list[str]:
         """Return the log groups. Most actions need ``:*`` after each."""
@@ -67,7 +75,6 @@ class GuardArns:
         return self.of("logs", "log-group:{}", *groups)
 
     def machines(self) -> list[str]:
-        """Return the state machines."""
         names = self._names
         return self.of("states", "stateMachine:{}", names.deploy, names.handover, names.pings)
 
@@ -76,33 +83,33 @@ class GuardArns:
         return self.of("states", "execution:{}:*", self._names.deploy, self._names.handover)
 
     def rules(self) -> list[str]:
-        """Return the rules of EventBridge."""
+        """Return the ARNs of the EventBridge rules."""
         return self.of("events", "rule/{}", *(f"{self._names.root}-{rule}" for rule in _RULES))
 
     def schedules(self) -> list[str]:
-        """Return the schedules."""
+        """Return the ARNs of the EventBridge Scheduler schedules."""
         names = [self._names.reconciler, self._names.pings]
         if self._configuration.schedule.enabled:
             names.append(self._names.canary)
-        if self._configuration.raft.snapshot_days:  # also to remove it
+        if self._configuration.raft.snapshot_days:  # even if not daily, to allow its removal
             names.append(self._names.backup)
         return self.of("scheduler", "schedule/default/{}", *names)
 
     def tables(self) -> list[str]:
-        """Return the tables."""
+        """Return the ARNs of the DynamoDB tables."""
         names = [guard_table(self._names.store)]
         if self._configuration.raft.bootstrap_port:
             names.append(bootstrap_table(self._names.store))
         return self.of("dynamodb", "table/{}", *names)
 
     def alarms(self) -> list[str]:
-        """Return the alarms."""
         names = self._names
-        of_machines = (f"{names.root}-{alarm}" for alarm in _ALARMS)
-        return self.of("cloudwatch", "alarm:{}", *of_machines, names.undelivered, names.unguarded)
+        state_machine_alarms = (f"{names.root}-{alarm}" for alarm in _ALARMS)
+        return self.of(
+            "cloudwatch", "alarm:{}", *state_machine_alarms, names.undelivered, names.unguarded
+        )
 
     def dashboard(self) -> list[str]:
-        """Return the dashboard."""
         return self.of("cloudwatch", "dashboard/{}", self._names.dashboard(self._region))
 
     def project(self) -> list[str]:
@@ -115,17 +122,19 @@ class GuardArns:
         """Return the pattern of the bucket for snapshots, if there is one."""
         if not self._configuration.raft.snapshot_days:
             return []
-        return self.of("s3", "{}snapshotbucket*", _generated(self._names.stack))
+        return self.of("s3", "{}snapshotbucket*", _build_generated_name_pattern(self._names.stack))
 
-    def packages(self, form: str = "{}") -> list[str]:
-        """Return the bucket of ``install``, or with another ``form`` its objects."""
-        return self.of("s3", form, f"{self._names.root}-guard-{self._account}-{self._region}")
+    def packages(self, template: str = "{}") -> list[str]:
+        """Return the ARN of the bucket that ``install`` uploads to, or with ``{}/*`` its
+        objects."""
+        return self.of("s3", template, f"{self._names.root}-guard-{self._account}-{self._region}")
 
-    def services(self, form: str = "service/{}") -> list[str]:
-        """Return the ECS services, or with another ``form`` their deployments."""
+    def services(self, template: str = "service/{}") -> list[str]:
+        """Return the ARNs of the ECS services, or with another ``template`` their deployments."""
         services = self._configuration.ecs_services
-        return self.of("ecs", form, *(f"{self._names.cluster}/{name}" for name in services))
+        return self.of("ecs", template, *(f"{self._names.cluster}/{name}" for name in services))
 
 
-def _generated(stack: str) -> str:
-    return f"{stack}-"[:_KEPT_OF_A_NAME] + "*"
+def _build_generated_name_pattern(stack: str) -> str:
+    """Return a wildcard for the resource names that CloudFormation generates in a stack."""
+    return f"{stack}-"[:_STACK_PREFIX_LENGTH] + "*"

@@ -1,4 +1,4 @@
-"""What ``install`` and ``uninstall`` do to the stacks, as their JSON and as text."""
+"""Describes the changes that ``install`` and ``uninstall`` make, for JSON and text output."""
 
 from __future__ import annotations
 
@@ -67,20 +67,24 @@ class StackEnding(StrEnum):
 def changes_text(
     changes: Sequence[ResourceChange], width: int, *, keeps_stack: bool = False
 ) -> str:
-    """For each stack and action a count by type. A resource that goes or is replaced while its
-    stack stays is named, because it may hold data. ``keeps_stack``: this is an update, even if
-    it only removes resources."""
+    """Format the changes by stack and action, with a count for each resource type.
+
+    A resource that is removed or replaced while its stack remains is listed by name, because it may
+    hold data. ``keeps_stack`` means that this is an update, even if it only removes resources.
+    """
     lines = []
-    for stack in dict.fromkeys(one.stack for one in changes):
-        its = [one for one in changes if one.stack == stack]
-        whole = not keeps_stack and all(one.action is Action.REMOVE for one in its)
+    for stack in dict.fromkeys(change.stack for change in changes):
+        stack_changes = [change for change in changes if change.stack == stack]
+        deletes_stack = not keeps_stack and all(
+            change.action is Action.REMOVE for change in stack_changes
+        )
         lines.append(f"stack {stack}")
         for action in Action:
-            some = [one for one in its if one.action is action]
-            counts = Counter(one.type.removeprefix("AWS::") for one in some)
-            words = [f"{count} {kind}" for kind, count in sorted(counts.items())]
-            if action in (Action.REPLACE, Action.REMOVE) and not whole:
-                words = [f"{one.resource} ({one.type})" for one in some]
-            if some:
-                lines += wrap_with_prefix(f"  {action:<8} ", ", ".join(words), width)
+            matching = [change for change in stack_changes if change.action is action]
+            counts = Counter(change.type.removeprefix("AWS::") for change in matching)
+            descriptions = [f"{count} {kind}" for kind, count in sorted(counts.items())]
+            if action in (Action.REPLACE, Action.REMOVE) and not deletes_stack:
+                descriptions = [f"{change.resource} ({change.type})" for change in matching]
+            if matching:
+                lines += wrap_with_prefix(f"  {action:<8} ", ", ".join(descriptions), width)
     return "\n".join(lines)

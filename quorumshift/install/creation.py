@@ -39,7 +39,7 @@ class FailedCreation:
     load_balancers: Sequence[str]
 
     def describe_cleanup(self) -> str:
-        """Return a sentence for the preview."""
+        """Return the preview's sentence about what is deleted before the next attempt."""
         logs = [f"its log group {name}" for name in self.retained_log_groups]
         return f"This first deletes {and_list([f'the failed stack {self.name}', *logs])}."
 
@@ -63,7 +63,10 @@ def check_can_resume(installed: ServiceStacks, client: Callable[..., Any]) -> li
 
 
 def read_failed_creations(stacks: Stacks, installed: ServiceStacks) -> list[FailedCreation]:
-    """Read the failed stacks' events, which prove that they created a resource themselves."""
+    """Return the stacks whose creation failed, with the log groups and load balancers they made.
+
+    The resources come from each stack's events, which prove that the stack created them itself.
+    """
     failed = []
     for stack in installed.stacks:
         if not stack.summary.works:
@@ -81,7 +84,7 @@ def read_failed_creations(stacks: Stacks, installed: ServiceStacks) -> list[Fail
 def check_names(
     account: Account, new_stacks: Sequence[Stack], failed: Sequence[FailedCreation]
 ) -> list[Obstacle]:
-    """Return the existing log groups and secrets whose names the new stacks need."""
+    """Return obstacles for the existing log groups and secrets whose names the new stacks need."""
 
     def list_names(resource_type: str, key: str) -> list[str]:
         properties = (list_properties(stack.template, resource_type) for stack in new_stacks)
@@ -89,8 +92,10 @@ def check_names(
 
     obstacles = []
     cleaned_up = {name for attempt in failed for name in attempt.log_groups}
-    wanted = [name for name in list_names(_LOG_GROUP, "LogGroupName") if name not in cleaned_up]
-    if groups := _find_log_groups(account.client("logs"), wanted):
+    needed_groups = [
+        name for name in list_names(_LOG_GROUP, "LogGroupName") if name not in cleaned_up
+    ]
+    if groups := _find_log_groups(account.client("logs"), needed_groups):
         reason = (
             "The stacks need the names of these existing log groups. Export any logs that you want "
             "to keep, and delete the groups:"
@@ -108,7 +113,8 @@ def check_names(
 
 
 def _find_log_groups(logs: Any, names: Sequence[str]) -> list[str]:
-    """Return those that exist. Listing by prefix saves a call for each Lambda function."""
+    """Return the named log groups that exist. Listing by prefix saves a call per Lambda
+    function."""
     existing = {
         group["logGroupName"]
         for prefix in {name.partition("-")[0] for name in names}
@@ -118,7 +124,7 @@ def _find_log_groups(logs: Any, names: Sequence[str]) -> list[str]:
 
 
 def _find_secrets(secrets_manager: Any, names: Sequence[str]) -> list[str]:
-    """Return those that exist. A secret that is scheduled for deletion still holds its name."""
+    """Return the named secrets that exist. A secret scheduled for deletion still holds its name."""
     existing = []
     for name in names:
         with ignore_missing():

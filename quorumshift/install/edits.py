@@ -24,7 +24,10 @@ _IMPORT = re.compile(r'"Fn::ImportValue": "([^"]+)"')
 
 
 def check_edit(installed: ServiceStacks, client: Callable[..., Any]) -> list[Obstacle]:
-    """Run the stacks' update checks in advance, and return their refusals."""
+    """Return an obstacle for each configuration edit that is unsafe for the running tasks.
+
+    These are the checks that the stacks themselves run during an update.
+    """
     new = read_checked_keys(as_stored(installed.written))
     refusals = []
     try:

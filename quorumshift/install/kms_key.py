@@ -1,9 +1,9 @@
-"""Lets whoever creates a guard's KMS key manage it, by the key's own policy.
+"""Uses the key policy of a guard's KMS key to let the key's creator manage it.
 
-No IAM policy can name that key before it exists. CloudFormation gives it no tag of its own, and
-another tag can take five minutes to count (AWS KMS Developer Guide, "ABAC for AWS KMS"). But
-CreateKey checks at once that its caller could change the key's policy, and CloudFormation then
-turns on its rotation, or deletes it if the stack fails.
+An IAM policy can't name the key before it exists. CloudFormation doesn't add its own tags to keys,
+and any other tag can take five minutes to affect authorization (AWS KMS Developer Guide, "ABAC for
+AWS KMS"). But CreateKey checks at once that its caller could change the key's policy, and
+CloudFormation then turns on rotation, or deletes the key if the stack fails.
 """
 
 from __future__ import annotations
@@ -18,14 +18,16 @@ MANAGE = (
     "kms:DescribeKey kms:GetKey* kms:ListResourceTags kms:EnableKeyRotation kms:PutKeyPolicy "
     "kms:TagResource kms:UntagResource kms:UpdateKeyDescription kms:ScheduleKeyDeletion"
 )
-"""What CloudFormation calls for our key (the schema of its type, under "handlers")."""
-_SID = "Creator"
+"""The actions that CloudFormation calls on the key (see "handlers" in the resource type's
+schema)."""
+_CREATOR_SID = "Creator"
 
 
 def for_creator(creator: str) -> list[Json]:
-    """Return the statements for a new key. ``creator``: the ARN of a user, role or session.
+    """Return the key policy statements that let ``creator`` manage a new key.
 
-    A condition names it, because a principal that is deleted makes a key's policy invalid.
+    ``creator`` is the ARN of a user, role or session. It's matched in a condition, because a
+    deleted principal would make the key's policy invalid.
     """
     _, partition, _, _, account, resource = creator.split(":", 5)
     arns = [creator]
@@ -33,7 +35,7 @@ def for_creator(creator: str) -> list[Json]:
         role = resource.split("/")[1]
         arns = [f"arn:{partition}:iam::{account}:role/{path}{role}" for path in ("", "*/")]
     statement = {
-        "Sid": _SID,
+        "Sid": _CREATOR_SID,
         "Effect": "Allow",
         "Principal": {"AWS": "*"},
         "Action": MANAGE.split(),
@@ -47,19 +49,30 @@ def for_creator(creator: str) -> list[Json]:
 
 
 def kept_from(template: Json) -> list[Json]:
-    """Return those statements of an installed stack, so that an update leaves its key alone."""
-    return [statement for statement in _statements(template) if statement.get("Sid") == _SID]
+    """Return an installed template's creator statements, so that an update leaves them
+    unchanged."""
+    return [
+        statement
+        for statement in _get_key_statements(template)
+        if statement.get("Sid") == _CREATOR_SID
+    ]
 
 
 def with_statements(stack: Stack, statements: list[Json]) -> Stack:
-    """Return the stack with these statements in the policy of its key, if it has one."""
+    """Return the stack with these statements added to its KMS key's policy, if it has a key.
+
+    The edited template replaces the old one among the S3 objects to upload.
+    """
     template = copy.deepcopy(stack.template)
-    _statements(template).extend(statements)
-    key, text = packed(template)
+    _get_key_statements(template).extend(statements)
+    template_key, text = packed(template)
     packages = {name: content for name, content in stack.objects.items() if name != stack.key}
-    return replace(stack, template=template, key=key, objects={**packages, key: text})
+    return replace(
+        stack, template=template, key=template_key, objects={**packages, template_key: text}
+    )
 
 
-def _statements(template: Json) -> list[Json]:
+def _get_key_statements(template: Json) -> list[Json]:
+    """Return the KMS key policy's statement list (not a copy), or an empty list without a key."""
     keys = (resource for resource in template["Resources"].values() if resource["Type"] == TYPE)
     return next((key["Properties"]["KeyPolicy"]["Statement"] for key in keys), [])

@@ -1,4 +1,4 @@
-"""Reads the names that a policy needs, and that the configuration does not have."""
+"""Looks up the resource names that an IAM policy needs but the configuration doesn't contain."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from quorumshift.install import kms_key
 
 @dataclass(frozen=True, slots=True)
 class LookedUp:
-    """What the account has; empty: it has none, or has not told.
+    """Resource names read from the account. A field is empty if none exist or none were read.
 
-    ``keys``: the id of the guard's KMS key.
-    ``families``: those of the services' task definitions.
-    ``streams``: patterns of their containers' logs, as ``<group>:log-stream:<stream>``.
+    ``keys``: the ID of the guard's KMS key.
+    ``families``: the task definition families of the ECS services.
+    ``streams``: patterns for their containers' logs, as ``<group>:log-stream:<stream>``.
     """
 
     keys: tuple[str, ...] = ()
@@ -30,25 +30,30 @@ class LookedUp:
 
 
 def of_stack(cloudformation: Any, stack: str) -> LookedUp:
-    """Read the key of a guard, if that is installed."""
+    """Read the ID of the KMS key in a guard's stack, if the guard is installed."""
     listing = cloudformation.list_stack_resources
     try:
         resources = list(paginate(listing, "StackResourceSummaries", "NextToken", StackName=stack))
     except ClientError as error:
-        if aws_error_code(error) == "ValidationError":  # which means that there is none
+        if aws_error_code(error) == "ValidationError":  # the stack doesn't exist
             return LookedUp()
         raise
     ids = (
-        each.get("PhysicalResourceId") for each in resources if each["ResourceType"] == kms_key.TYPE
+        resource.get("PhysicalResourceId")
+        for resource in resources
+        if resource["ResourceType"] == kms_key.TYPE
     )
     return LookedUp(keys=tuple(filter(None, ids)))
 
 
 def of_services(ecs: Any, configuration: Configuration) -> LookedUp:
-    """Read the families and logs of the services. Raises ``ObservationFailed`` if one is gone."""
+    """Read the ECS services' task definition families and log streams.
+
+    Raises ``ObservationFailed`` if a service doesn't exist.
+    """
     families = {configuration.names.family}
     streams = set()
-    for revision in _revisions(ecs, configuration):
+    for revision in _fetch_service_revisions(ecs, configuration):
         definition = ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
         families.add(arn_suffix(revision).partition(":")[0])
         for container in definition["containerDefinitions"]:
@@ -58,9 +63,9 @@ def of_services(ecs: Any, configuration: Configuration) -> LookedUp:
     return LookedUp(families=tuple(sorted(families)), streams=tuple(sorted(streams)))
 
 
-def _revisions(ecs: Any, configuration: Configuration) -> Iterator[str]:
+def _fetch_service_revisions(ecs: Any, configuration: Configuration) -> Iterator[str]:
     cluster = configuration.names.cluster
-    for names in chunks(configuration.ecs_services, 10):
+    for names in chunks(configuration.ecs_services, 10):  # the limit of DescribeServices
         services = ecs.describe_services(cluster=cluster, services=names)["services"]
         if missing := set(names) - {service["serviceName"] for service in services}:
             raise ObservationFailed(f"ECS service {min(missing)} not found in cluster {cluster}")

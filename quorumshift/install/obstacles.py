@@ -1,4 +1,4 @@
-"""Says why a guard must not be installed from a file, although its cluster is fit."""
+"""Finds the naming and ownership conflicts that prevent installing or updating a guard."""
 
 from __future__ import annotations
 
@@ -14,22 +14,26 @@ from quorumshift.names import Names
 
 
 def obstacles(
-    written: Configuration, own: InstalledGuard | None, guards: Iterable[InstalledGuard]
+    configuration: Configuration, existing: InstalledGuard | None, guards: Iterable[InstalledGuard]
 ) -> Iterator[str]:
-    """Yield a sentence for each. ``own``: the guard that would be updated. ``guards``: all."""
-    names = written.names
-    if own and own.by_guard != names.by_guard and own.store != names.store:
+    """Yield a message for each conflict between the configuration and the installed ``guards``.
+
+    ``existing`` is the guard that would be updated. A guard's ``store`` is the name from which its
+    DynamoDB table and log group are named.
+    """
+    names = configuration.names
+    if existing and existing.by_guard != names.by_guard and existing.store != names.store:
         yield (
             "Changing names.by_guard would lose the guard's stored records. Set it back to "
-            f"{str(own.by_guard).lower()}."
+            f"{str(existing.by_guard).lower()}."
         )
-    if own and own.by_region != names.by_region:
+    if existing and existing.by_region != names.by_region:
         yield (
             "Changing names.by_region would rename the guard's dashboard and the GitHub Actions "
-            f"role. Set it back to {str(own.by_region).lower()}."
+            f"role. Set it back to {str(existing.by_region).lower()}."
         )
-    for other in (one for one in guards if one.name != names.root):
-        if other.covers(names.cluster, written.ecs_services):
+    for other in (guard for guard in guards if guard.name != names.root):
+        if other.covers(names.cluster, configuration.ecs_services):
             yield (
                 f"Guard {other.name} already protects {other.place}, and two guards could unlock "
                 "different nodes at the same time. To update the existing guard, set "
@@ -44,8 +48,10 @@ def obstacles(
 
 
 def taken_dashboard(cloudwatch: Any, names: Names, region: str) -> str:
-    """Return a sentence if a new guard's dashboard exists. If CloudWatch does not tell, the stack's
-    creation will."""
+    """Return a message if a new guard's dashboard name is taken, or an empty string.
+
+    Errors from CloudWatch are ignored, because creating the stack would reveal a conflict anyway.
+    """
     name = names.dashboard(region)
     try:
         cloudwatch.get_dashboard(DashboardName=name)

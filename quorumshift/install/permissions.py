@@ -1,4 +1,4 @@
-"""Asks IAM whether a new stack could be created. One that fails late takes long to delete."""
+"""Checks the permissions to create a stack in advance, since a late failure is slow to clean up."""
 
 from __future__ import annotations
 
@@ -11,39 +11,52 @@ from quorumshift.domain.errors import Transient
 from quorumshift.install.policies import Creation, Policies
 
 NAME = "permissions"
-"""That of the check, for ``--skip-check``."""
+"""The name of this check in ``--skip-check``."""
 
 
 def denied_actions(iam: Any, caller: str, policies: Policies) -> list[str]:
-    """Return the actions that CloudFormation is known to lack. ``caller``: the ARN of who installs.
-    What IAM cannot decide counts as allowed."""
+    """Return the create actions that IAM's policy simulator denies to CloudFormation.
+
+    CloudFormation uses its configured role, or else the permissions of ``caller`` (an ARN).
+    Anything that IAM can't decide counts as allowed.
+    """
     with contextlib.suppress(ClientError, Transient):
         role = policies.configuration.environment.cloudformation_role
-        principal, region = role or _principal(iam, caller), policies.prefix.split(":")[3]
+        principal, region = role or _resolve_principal(iam, caller), policies.prefix.split(":")[3]
         return [
-            one.first for one in policies.creations() if _is_denied(iam, principal, one, region)
+            creation.first
+            for creation in policies.creations()
+            if _is_denied(iam, principal, creation, region)
         ]
     return []
 
 
-def _principal(iam: Any, caller: str) -> str:
-    """A session's ARN lacks the path of its role."""
+def _resolve_principal(iam: Any, caller: str) -> str:
+    """Return the ARN of the caller's user or role.
+
+    A session's role must be looked up, because the session's ARN lacks the role's path.
+    """
     if ":assumed-role/" not in caller:
         return caller
     return str(iam.get_role(RoleName=caller.split("/")[1])["Role"]["Arn"])
 
 
 def _is_denied(iam: Any, principal: str, creation: Creation, region: str) -> bool:
-    where = {"ContextKeyName": "aws:RequestedRegion", "ContextKeyType": "string"}
+    """Simulate creating one resource, with ``x`` in place of each wildcard in its ARN.
+
+    A denial doesn't count if the simulation lacked context values, or if AWS Organizations caused
+    it.
+    """
+    region_key = {"ContextKeyName": "aws:RequestedRegion", "ContextKeyType": "string"}
     results = iam.simulate_principal_policy(
         PolicySourceArn=principal,
         ActionNames=[creation.first],
         ResourceArns=[creation.resources[0].replace("*", "x").replace("?", "x")],
-        ContextEntries=[{**where, "ContextKeyValues": [region]}],
+        ContextEntries=[{**region_key, "ContextKeyValues": [region]}],
     )["EvaluationResults"]
     return any(
-        one["EvalDecision"] != "allowed"
-        and not one.get("MissingContextValues")
-        and one.get("OrganizationsDecisionDetail", {}).get("AllowedByOrganizations", True)
-        for one in results
+        result["EvalDecision"] != "allowed"
+        and not result.get("MissingContextValues")
+        and result.get("OrganizationsDecisionDetail", {}).get("AllowedByOrganizations", True)
+        for result in results
     )

@@ -1,6 +1,6 @@
-"""Writes the IAM policies for installing one guard, and for being on call for it.
+"""Builds the IAM policies for one guard's installer, on-call operator and CloudFormation role.
 
-docs/reference/permissions.md names all that they reach beyond that guard.
+docs/reference/permissions.md lists everything that they allow beyond that guard's resources.
 """
 
 from __future__ import annotations
@@ -23,8 +23,11 @@ _ANY = ["*"]
 
 
 class Creation(NamedTuple):
-    """What CloudFormation needs for the resources of one kind. ``first``: the action that creates
-    one. ``actions``: all of them, on ``resources``."""
+    """The permissions that CloudFormation needs for one kind of resource.
+
+    ``create_action``: the action that creates such a resource.
+    ``actions``: all the actions that are needed on ``resources``.
+    """
 
     first: str
     actions: str
@@ -32,10 +35,12 @@ class Creation(NamedTuple):
 
 
 class Policies:
-    """``prefix``: any ARN of the account and region, as ``Account.arn`` makes it.
+    """Builds the policy documents for one guard.
+
+    ``prefix`` is any ARN in the guard's account and region, such as one from ``Account.arn``.
 
     An action applies only to the ARNs of its own AWS service. So several services can share a
-    statement, which saves some of the characters that IAM allows.
+    statement, which helps to stay within IAM's size limit.
     """
 
     def __init__(
@@ -48,18 +53,22 @@ class Policies:
         self._arns = GuardArns(configuration, prefix)
 
     def of(self, kind: str) -> Json:
-        """Return the policy document of one of the three kinds."""
-        kinds = {INSTALL: self._install, ON_CALL: self._on_call, CLOUDFORMATION: self._stack}
-        statements = [statement for statement in kinds[kind]() if statement["Resource"]]
+        """Return the policy for ``INSTALL``, ``ON_CALL`` or ``CLOUDFORMATION``."""
+        builders = {
+            INSTALL: self._allow_installing,
+            ON_CALL: self._allow_on_call,
+            CLOUDFORMATION: self._stack,
+        }
+        statements = [statement for statement in builders[kind]() if statement["Resource"]]
         return {"Version": "2012-10-17", "Statement": statements}
 
     def creations(self) -> list[Creation]:
-        """Return what the stack's named resources need."""
+        """Return the permissions that CloudFormation needs for each kind of named resource."""
         names, arns = self._names, self._arns
-        logs = [group + end for group in arns.log_groups() for end in (":*", "")]
-        # Never the team's topic. The update that changes to it must still delete ours.
-        own = Names(names.root, topic=self.configuration.given_names.topic).topic
-        topic = arns.of("sns", "{}", own, f"{own}:*")
+        logs = [group + suffix for group in arns.log_groups() for suffix in (":*", "")]
+        # Always our own topic, never an adopted one: the update that adopts one must delete ours.
+        guard_topic = Names(names.root, topic=self.configuration.given_names.topic).topic
+        topic = arns.of("sns", "{}", guard_topic, f"{guard_topic}:*")
         return [
             Creation("iam:CreateRole", "iam:*Role*", arns.roles()),
             Creation("lambda:CreateFunction", "lambda:*", arns.functions() + arns.versions()),
@@ -75,19 +84,20 @@ class Policies:
         ]
 
     def _stack(self) -> Iterator[Json]:
-        arns, creations = self._arns, self.creations()
+        """Yield the statements for creating, updating and deleting the stack's resources."""
+        arns, permissions = self._arns, self.creations()
         yield allow(
-            " ".join(creation.actions for creation in creations),
-            [arn for creation in creations for arn in creation.resources],
+            " ".join(permission.actions for permission in permissions),
+            [arn for permission in permissions for arn in permission.resources],
         )
         yield allow("s3:GetObject", arns.packages("{}/*"))
         yield allow("s3:*", arns.snapshots())
         yield allow("codebuild:*", arns.project())
         if (build := self.configuration.build).connection:
             yield allow(" ".join(build.connection_actions), [build.connection])
-        yield from self._upload_key("kms:Decrypt")
+        yield from self._allow_upload_key("kms:Decrypt")
         yield allow(MANAGE, arns.of("kms", "key/{}", *self._looked_up.keys))
-        yield from self._security_groups()
+        yield from self._allow_security_groups()
         yield allow(
             "kms:CreateKey TagResource DescribeKey ec2:DescribeSecurityGroup* DescribeSubnets "
             "DescribeVpcs DescribeInstances DescribeNetworkInterfaces GetSecurityGroupsForVpc "
@@ -95,14 +105,24 @@ class Policies:
             _ANY,
         )
 
-    def _upload_key(self, actions: str) -> Iterator[Json]:
-        """The team's key may protect other data too. S3 names the object or its bucket."""
-        if key := self.configuration.environment.upload_key:
-            ours = self._arns.packages() + self._arns.packages("{}/*")
-            yield allow(actions, [key], {"StringLike": {"kms:EncryptionContext:aws:s3:arn": ours}})
+    def _allow_upload_key(self, actions: str) -> Iterator[Json]:
+        """Allow ``actions`` on the team's KMS key for uploads, but only for our package bucket.
 
-    def _security_groups(self) -> Iterator[Json]:
-        """Ours has a tag that only CloudFormation can set. AmazonECS_FullAccess goes by it too."""
+        The key may protect other data too. S3's encryption context names the object or its bucket.
+        """
+        if key := self.configuration.environment.upload_key:
+            bucket_arns = self._arns.packages() + self._arns.packages("{}/*")
+            yield allow(
+                actions, [key], {"StringLike": {"kms:EncryptionContext:aws:s3:arn": bucket_arns}}
+            )
+
+    def _allow_security_groups(self) -> Iterator[Json]:
+        """Allow managing the stacks' security groups, if any, and the ingress rules of the tasks'
+        groups.
+
+        Our groups are identified by a tag that only CloudFormation can set. The
+        AmazonECS_FullAccess policy relies on that tag too.
+        """
         adopt, arns = self.configuration.adopt, self._arns
         if adopt.service and (
             adopt.functions_security_group or not self.configuration.reaches_nodes
@@ -110,44 +130,52 @@ class Policies:
             return
         groups = arns.of("ec2", "security-group/{}", "*")
         # Each of these calls must be allowed on its group too.
-        beside = arns.of("ec2", "{}", f"vpc/{adopt.vpc or '*'}", "security-group-rule/*")
-        yield allow("ec2:CreateSecurityGroup AuthorizeSecurityGroup*", beside)
+        vpc_and_rules = arns.of("ec2", "{}", f"vpc/{adopt.vpc or '*'}", "security-group-rule/*")
+        yield allow("ec2:CreateSecurityGroup AuthorizeSecurityGroup*", vpc_and_rules)
         yield allow("ec2:CreateSecurityGroup CreateTags", groups)
-        ours = {"StringEquals": {"ec2:ResourceTag/aws:cloudformation:stack-name": self._stacks}}
-        yield allow("ec2:*SecurityGroup* DeleteTags", groups, ours)
-        of_tasks = filter(None, (adopt.tasks_security_group, *adopt.other_security_groups))
-        yield allow("ec2:*SecurityGroupIngress", arns.of("ec2", "security-group/{}", *of_tasks))
+        only_our_stacks = {
+            "StringEquals": {"ec2:ResourceTag/aws:cloudformation:stack-name": self._stack_names}
+        }
+        yield allow("ec2:*SecurityGroup* DeleteTags", groups, only_our_stacks)
+        task_groups = filter(None, (adopt.tasks_security_group, *adopt.other_security_groups))
+        yield allow("ec2:*SecurityGroupIngress", arns.of("ec2", "security-group/{}", *task_groups))
 
     @property
-    def _stacks(self) -> list[str]:
+    def _stack_names(self) -> list[str]:
+        """The guard's stack, and the network and service stacks unless it adopts an existing
+        service."""
         others = () if self.configuration.adopt.service else ("network", "service")
         return [self._names.stack, *(f"{self._names.root}-{part}" for part in others)]
 
-    def _install(self) -> Iterator[Json]:
+    def _allow_installing(self) -> Iterator[Json]:
+        """Yield the installer's statements. Without a CloudFormation role, the installer also needs
+        the permissions for the stack's resources."""
         arns = self._arns
         if role := self.configuration.environment.cloudformation_role:
-            yield _passing([role], "cloudformation")
+            yield _allow_passing_roles([role], "cloudformation")
             yield allow("cloudwatch:GetDashboard", arns.dashboard())
-            yield from self._using_the_guard(KEEP)
+            yield from self._allow_using_guard(KEEP)
         else:
             yield from self._stack()
-        yield from self._upload_key("kms:GenerateDataKey Decrypt")
-        yield allow("cloudformation:*", arns.of("cloudformation", "stack/{}/*", *self._stacks))
+        yield from self._allow_upload_key("kms:GenerateDataKey Decrypt")
+        yield allow("cloudformation:*", arns.of("cloudformation", "stack/{}/*", *self._stack_names))
         yield allow(
             "s3:CreateBucket PutBucketTagging ListBucket PutObject GetObject DeleteObject "
             "DeleteBucket",
             arns.packages() + arns.packages("{}/*"),
         )
-        yield from self._reading()
-        yield self._on_tasks("ecs:UpdateTaskProtection")
-        yield self._tagging()
+        yield from self._allow_reading()
+        yield self._allow_on_tasks("ecs:UpdateTaskProtection")
+        yield self._allow_tagging()
 
-    def _on_call(self) -> Iterator[Json]:
+    def _allow_on_call(self) -> Iterator[Json]:
+        """Yield the statements for inspecting, deploying, rolling back and repairing the
+        cluster."""
         names, adopt, arns = self._names, self.configuration.adopt, self._arns
-        yield from self._reading()
-        yield from self._using_the_guard()
-        yield self._on_tasks("ecs:UpdateTaskProtection StopTask")
-        yield self._tagging()
+        yield from self._allow_reading()
+        yield from self._allow_using_guard()
+        yield self._allow_on_tasks("ecs:UpdateTaskProtection StopTask")
+        yield self._allow_tagging()
         yield allow(
             "ecs:UpdateService StopServiceDeployment "
             "states:StartExecution StopExecution cloudformation:GetTemplate ecr:BatchGetImage "
@@ -167,21 +195,23 @@ class Policies:
         roles = [*filter(None, (adopt.task_role, adopt.execution_role, *adopt.other_roles))]
         if not adopt.service:
             roles = arns.generated_roles(f"{names.root}-service")
-        yield _passing(roles, "ecs-tasks")
+        yield _allow_passing_roles(roles, "ecs-tasks")
         if not self.configuration.cluster.services:
-            yield from self._scaling()
+            yield from self._allow_suspending_scaling()
 
-    def _scaling(self) -> Iterator[Json]:
-        """``replace`` suspends the scaling of a service that runs all nodes."""
-        of_ecs = {"StringEquals": {"application-autoscaling:service-namespace": "ecs"}}
-        yield allow("application-autoscaling:RegisterScalableTarget", _ANY, of_ecs)
+    def _allow_suspending_scaling(self) -> Iterator[Json]:
+        """Allow ``quorumshift replace`` to suspend auto scaling of a service that runs all
+        nodes."""
+        only_ecs = {"StringEquals": {"application-autoscaling:service-namespace": "ecs"}}
+        yield allow("application-autoscaling:RegisterScalableTarget", _ANY, only_ecs)
         tagging = "application-autoscaling:TagResource UntagResource ListTagsForResource"
         yield allow(tagging, _ANY, _OUR_TAGS)
-        via = {"Bool": {"aws:ViaAWSService": "true"}}
-        yield allow("cloudwatch:PutMetricAlarm DeleteAlarms", _ANY, via)
+        only_via_aws = {"Bool": {"aws:ViaAWSService": "true"}}
+        yield allow("cloudwatch:PutMetricAlarm DeleteAlarms", _ANY, only_via_aws)
 
-    def _reading(self) -> Iterator[Json]:
-        """``init``, ``doctor`` and ``list`` describe what the configuration does not name."""
+    def _allow_reading(self) -> Iterator[Json]:
+        """Yield the read-only statements. Most apply to any resource, because ``init``, ``doctor``
+        and ``list`` describe resources that the configuration doesn't name."""
         arns = self._arns
         yield allow(
             "ecs:Describe* List* GetTaskProtection ec2:DescribeInstances DescribeNatGateways "
@@ -207,10 +237,13 @@ class Policies:
             ],
         )
 
-    def _using_the_guard(self, *invoked: str) -> Iterator[Json]:
-        """What the commands do with the stack's resources. Whoever may create those has it."""
+    def _allow_using_guard(self, *extra_functions: str) -> Iterator[Json]:
+        """Allow the calls that commands make to the guard's resources.
+
+        Anyone who may create those resources already has these permissions.
+        """
         names, arns = self._names, self._arns
-        yield allow("lambda:InvokeFunction", arns.functions(OBSERVE, RECONCILE, *invoked))
+        yield allow("lambda:InvokeFunction", arns.functions(OBSERVE, RECONCILE, *extra_functions))
         yield allow(
             "lambda:GetFunction states:DescribeStateMachine ListExecutions dynamodb:GetItem "
             "PutItem logs:GetLogEvents CreateLogStream PutLogEvents sns:GetTopicAttributes "
@@ -228,12 +261,16 @@ class Policies:
             ],
         )
 
-    def _on_tasks(self, actions: str) -> Json:
-        """A task's ARN names only its cluster. Only ECS's managed tag names its service."""
-        ours = {"aws:ResourceTag/aws:ecs:serviceName": list(self.configuration.ecs_services)}
-        return allow(actions, self._tasks, {"StringEqualsIfExists": ours})
+    def _allow_on_tasks(self, actions: str) -> Json:
+        """Allow ``actions`` on the cluster's tasks, except those tagged as another service's.
 
-    def _tagging(self) -> Json:
+        A task's ARN names only its cluster, so the service can be identified only by ECS's managed
+        tag.
+        """
+        service_tag = {"aws:ResourceTag/aws:ecs:serviceName": list(self.configuration.ecs_services)}
+        return allow(actions, self._tasks, {"StringEqualsIfExists": service_tag})
+
+    def _allow_tagging(self) -> Json:
         return allow(
             "ecs:TagResource UntagResource", self._arns.services() + self._tasks, _OUR_TAGS
         )
@@ -243,20 +280,22 @@ class Policies:
         return self._arns.of("ecs", "task/{}/*", self._names.cluster)
 
 
-def _passing(roles: list[str], service: str) -> Json:
+def _allow_passing_roles(roles: list[str], service: str) -> Json:
     only_to = {"StringEquals": {"iam:PassedToService": f"{service}.amazonaws.com"}}
     return allow("iam:PassRole", roles, only_to)
 
 
 def allow(actions: str, resources: list[str], condition: Json | None = None) -> Json:
-    """Return a statement. ``actions``: separated by spaces. One without a prefix has that of the
-    one before it."""
-    each_once = list(dict.fromkeys(_prefixed(actions.split())))
-    statement: Json = {"Effect": "Allow", "Action": each_once, "Resource": resources}
+    """Build an Allow statement from space-separated ``actions``.
+
+    An action without a service prefix inherits the previous one, as in ``s3:GetObject PutObject``.
+    """
+    unique_actions = list(dict.fromkeys(_add_service_prefixes(actions.split())))
+    statement: Json = {"Effect": "Allow", "Action": unique_actions, "Resource": resources}
     return statement | {"Condition": condition} if condition else statement
 
 
-def _prefixed(words: Iterable[str]) -> Iterable[str]:
+def _add_service_prefixes(words: Iterable[str]) -> Iterable[str]:
     service = ""
     for word in words:
         prefix, _, action = word.rpartition(":")

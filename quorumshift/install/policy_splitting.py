@@ -1,4 +1,4 @@
-"""Splits a policy into parts that IAM takes as managed policies."""
+"""Splits an IAM policy into parts that fit the size limit for managed policies."""
 
 from __future__ import annotations
 
@@ -6,8 +6,10 @@ import json
 from typing import Any
 
 Json = dict[str, Any]
-MANAGED, INLINE = 6144, 10240
-"""The most characters of a managed policy, and of a role's inline policies (IAM's quotas)."""
+MANAGED = 6144
+"""IAM's quota for one managed policy."""
+INLINE = 10240
+"""IAM's quota for all of a role's inline policies together."""
 
 
 def size(policy: Json) -> int:
@@ -16,18 +18,21 @@ def size(policy: Json) -> int:
 
 
 def parts_of(policy: Json) -> list[Json]:
-    """Return policies that together allow the same."""
+    """Split a policy into managed policies that together grant the same permissions.
+
+    A statement that is too large on its own is split by halving its list of resources.
+    """
     parts: list[list[Json]] = [[]]
-    waiting = list(policy["Statement"])
-    while waiting:
-        statement = waiting.pop(0)
+    pending = list(policy["Statement"])
+    while pending:
+        statement = pending.pop(0)
         resources = statement["Resource"]
         half = len(resources) // 2
         if size(policy | {"Statement": [*parts[-1], statement]}) <= MANAGED:
             parts[-1].append(statement)
         elif half and size(policy | {"Statement": [statement]}) > MANAGED:
             halves = (resources[:half], resources[half:])
-            waiting = [statement | {"Resource": some} for some in halves] + waiting
+            pending = [statement | {"Resource": subset} for subset in halves] + pending
         else:
             parts.append([statement])
     return [policy | {"Statement": statements} for statements in parts]

@@ -11,29 +11,36 @@ from quorumshift.domain.text import and_list
 from quorumshift.ports.system import Clock
 
 REACH_SECONDS = 60.0
-"""For how long after an update a node may fail to answer. New rules and roles need a moment."""
+"""How long a node may be unreachable after an update, while new rules and roles take effect."""
 _PAUSE_SECONDS = 2.0
 Look = Callable[[], ClusterObservation]
 
 
-def reached(look: Look) -> set[str]:
-    """Return the tasks that answer. None if the guard is broken: the update may be its mend."""
+def reached(observe: Look) -> set[str]:
+    """Return the tasks whose nodes respond to the guard.
+
+    A broken guard gives an empty set instead of an error, because the update may be its fix.
+    """
     with contextlib.suppress(ObservationFailed):
-        return {node.task for node in look().nodes if node.task and node.report}
+        return {node.task for node in observe().nodes if node.task and node.report}
     return set()
 
 
-def why_unreached(look: Look, tasks: Collection[str], clock: Clock) -> str:
-    """Say which of these tasks run on, and no longer answer; empty: none."""
+def why_unreached(observe: Look, tasks: Collection[str], clock: Clock) -> str:
+    """Wait for the guard to reach these tasks. Return why it still can't, or an empty string."""
     deadline = clock.now() + REACH_SECONDS
-    while (why := _why(look, tasks)) and clock.now() < deadline:
+    while (problem := _explain_unreachable(observe, tasks)) and clock.now() < deadline:
         clock.sleep(_PAUSE_SECONDS)
-    return why
+    return problem
 
 
-def _why(look: Look, tasks: Collection[str]) -> str:
+def _explain_unreachable(observe: Look, tasks: Collection[str]) -> str:
+    """Return a message if any of these tasks is running but can't be reached, or an empty
+    string."""
     try:
-        lost = [node.address for node in look().nodes if node.task in tasks and not node.report]
+        unreachable = [
+            node.address for node in observe().nodes if node.task in tasks and not node.report
+        ]
     except ObservationFailed as error:
         return f"the guard can no longer read the cluster's state ({error})"
-    return (f"the guard can no longer reach {and_list(lost)}") if lost else ""
+    return (f"the guard can no longer reach {and_list(unreachable)}") if unreachable else ""

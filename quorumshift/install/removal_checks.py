@@ -16,25 +16,28 @@ from quorumshift.install.service_stacks import DELETION_PROTECTION, LOAD_BALANCE
 from quorumshift.install.stacks import Stacks
 
 _OUR_DESCRIPTION = re.compile(r"Service [a-z0-9-]+: ")
+"""The start of the description of a stack that quorumshift created."""
 _SHAREABLE = ("AWS::EC2::VPC", "AWS::EC2::Subnet", LOAD_BALANCER)
 
 
 def list_obstacles(account: Account, stacks: Stacks, installed: ServiceStacks) -> list[Obstacle]:
     """Return everything that the operator must resolve before the stacks can be deleted."""
-    doomed = {
+    types_to_delete = {
         resource["PhysicalResourceId"]: resource["ResourceType"]
         for stack in installed.stacks
         for resource in stacks.list_live_resources(stack.summary)
         if not stack.is_retained(resource["LogicalResourceId"])
     }
 
-    def select(*types: str) -> list[str]:
-        return [identifier for identifier, kind in doomed.items() if kind in types]
+    def list_ids_of_type(*types: str) -> list[str]:
+        return [identifier for identifier, kind in types_to_delete.items() if kind in types]
 
     return [
-        *_check_other_services(account.client("cloudformation"), installed, select(*_SHAREABLE)),
-        *_check_traffic_role(account.client("ecs"), installed, select("AWS::IAM::Role")),
-        *_check_protection(account, installed, select(LOAD_BALANCER)),
+        *_check_other_services(
+            account.client("cloudformation"), installed, list_ids_of_type(*_SHAREABLE)
+        ),
+        *_check_traffic_role(account.client("ecs"), installed, list_ids_of_type("AWS::IAM::Role")),
+        *_check_deletion_protection(account, installed, list_ids_of_type(LOAD_BALANCER)),
     ]
 
 
@@ -59,8 +62,11 @@ def _check_other_services(
 def _check_traffic_role(
     ecs: Any, installed: ServiceStacks, role_names: Collection[str]
 ) -> Iterator[Obstacle]:
-    """Stacks up to 0.7.0 would delete the role with which ECS registers an adopted service's
-    tasks. Changing the service's role instead would start a deployment."""
+    """Yield an obstacle if the stacks would delete a role that an adopted service still needs.
+
+    Stacks up to 0.7.0 would delete the role with which ECS registers the service's tasks. Changing
+    the service's role instead would start a deployment.
+    """
     if installed.owns_service:
         return
     service = installed.describe_ecs_service(ecs) or {}
@@ -73,9 +79,10 @@ def _check_traffic_role(
             )
 
 
-def _check_protection(
+def _check_deletion_protection(
     account: Account, installed: ServiceStacks, load_balancers: Collection[str]
 ) -> Iterator[Obstacle]:
+    """Yield an obstacle, with the commands to fix it, if a stack or load balancer is protected."""
     unprotect_stack = (
         "cloudformation update-termination-protection --no-enable-termination-protection "
         "--stack-name"

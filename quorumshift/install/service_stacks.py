@@ -48,7 +48,8 @@ class InstalledStack:
 
     @property
     def checked_keys(self) -> Configuration | None:
-        """The keys that the stack's update check compares an edit with, unless it predates that."""
+        """The configuration stored in the custom resource that refuses unsafe edits during an
+        update, or ``None`` if the stack predates that resource."""
         for properties in list_properties(self.template, "AWS::CloudFormation::CustomResource"):
             if properties.get("Check") == "edit":
                 return read_checked_keys(properties["Configuration"])
@@ -57,7 +58,7 @@ class InstalledStack:
     def is_in_own_app(self, service_name: str) -> bool:
         """Return whether the stack is nested in a construct of the team's CDK app. The CDK writes
         that construct's path into the logical IDs of security group rules and permissions."""
-        if self.summary.bucket:
+        if self.summary.bucket:  # `install` deployed it, not the CDK
             return False
         if pipeline := guard_in(self.template, service_name):
             return pipeline.in_own_app
@@ -80,9 +81,10 @@ class InstalledStack:
 
 @dataclass(frozen=True, slots=True)
 class ServiceStacks:
-    """The configuration that is ``written`` in the file, and the stacks in order of creation."""
+    """A service's existing stacks, in order of creation."""
 
     written: Configuration
+    """The configuration in the local file, which may differ from the deployed one."""
     stacks: tuple[InstalledStack, ...]
 
     def find(self, name: str) -> InstalledStack | None:
@@ -111,8 +113,8 @@ class ServiceStacks:
         for stack in reversed(self.stacks):
             if pipeline := guard_in(stack.template, names.root):
                 return replace(names, cluster=pipeline.cluster, service=pipeline.services[0])
-            if keys := stack.checked_keys:
-                return keys.names
+            if deployed := stack.checked_keys:
+                return deployed.names
         return names
 
     def describe_ecs_service(self, ecs: Any) -> Json | None:

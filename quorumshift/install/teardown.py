@@ -22,7 +22,8 @@ _BACKGROUND_FUNCTIONS = (*EVENT_HANDLERS, SAVE_SNAPSHOT)
 
 
 class Teardown:
-    """Every step can be repeated, so that an interrupted removal can be run again."""
+    """Removes a service's stacks. Every step is idempotent, so an interrupted removal can be
+    rerun."""
 
     def __init__(self, wiring: Wiring, stacks: Stacks, installed: ServiceStacks) -> None:
         self._wiring = wiring
@@ -33,30 +34,35 @@ class Teardown:
 
     def run(self) -> list[str]:
         """Delete the stacks, and return the resources that they kept. Raises ``StackFailed``."""
-        kept = []
+        retained = []
         for stack in reversed(self._installed.stacks):
             if stack.summary.name == self._names.stack:
-                kept += self._delete_pipeline(stack)
+                retained += self._delete_pipeline(stack)
                 continue
             if self._installed.owns_service:
                 self._release_locks()
-            kept += self._stacks.delete(stack.summary)
-        return kept
+            retained += self._stacks.delete(stack.summary)
+        return retained
 
     def _delete_pipeline(self, stack: InstalledStack) -> list[str]:
-        with self._silence(stack):
+        """Delete the deployment stack, and return the resources that it retained.
+
+        Locks are released before, during and after the deletion, because a Lambda invocation that
+        is still running can lock a task again.
+        """
+        with self._silence_alerts(stack):
             if not self._installed.owns_service:
                 self._detach_adopted_service()
             elif self._installed.pipeline:
                 self._stop_handovers()
             self._release_locks()
             deletion = self._stacks.start_deletion(stack.summary)
-        kept = self._stacks.finish_deletion(deletion, self._release_late_locks)
+        retained = self._stacks.finish_deletion(deletion, self._release_late_locks)
         self._release_locks()
-        return kept
+        return retained
 
     @contextlib.contextmanager
-    def _silence(self, stack: InstalledStack) -> Iterator[None]:
+    def _silence_alerts(self, stack: InstalledStack) -> Iterator[None]:
         """Turn off the alarms' actions and throttle the background functions, which would otherwise
         report the removal as an outage. Undo that if the block fails, because the stack remains."""
         cloudwatch, lambdas = self._client("cloudwatch"), self._client("lambda")
@@ -76,7 +82,8 @@ class Teardown:
             undo.pop_all()
 
     def _stop_handovers(self) -> None:
-        """A running handover would lock the tasks again, and then report their loss."""
+        """Stop any running handover, which would lock the tasks again and then report their
+        loss."""
         prefix = self._wiring.locate("handover").replace(":stateMachine:", ":execution:")
         for name in self._wiring.handovers.running():
             self._wiring.executions.stop(f"{prefix}:{name}", "The service is being deleted.")
@@ -106,6 +113,8 @@ class Teardown:
 
 
 def _set_concurrency(lambdas: Any, function: str, reserved: int | None) -> None:
+    """Set a Lambda function's reserved concurrency: 0 throttles it, and ``None`` removes the
+    limit."""
     with ignore_missing():
         if reserved is None:
             lambdas.delete_function_concurrency(FunctionName=function)
@@ -124,8 +133,8 @@ def remove_hooks_and_alarms(configuration: Mapping[str, Any], names: Names) -> J
             hook for hook in hooks if not hook.get("hookTargetArn", "").endswith(our_hooks)
         ]
     alarms = configuration.get("alarms", {}).get("alarmNames", [])
-    own_alarms = [name for name in alarms if name not in names.alarms]
-    if own_alarms != alarms:
-        enabled = bool(own_alarms)  # our last deployment may have turned them off
-        result["alarms"] = {"alarmNames": own_alarms, "enable": enabled, "rollback": enabled}
+    team_alarms = [name for name in alarms if name not in names.alarms]
+    if team_alarms != alarms:
+        enabled = bool(team_alarms)  # our last deployment may have turned them off
+        result["alarms"] = {"alarmNames": team_alarms, "enable": enabled, "rollback": enabled}
     return result

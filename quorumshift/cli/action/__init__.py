@@ -1,1 +1,1 @@
-"""What the GitHub action runs (``action.yml``), with nothing but the standard library."""
+"""The program that the GitHub action (``action.yml``) runs. It uses only the standard library."""

@@ -19,8 +19,8 @@ from quorumshift.domain.messages.execution import Event
 T = TypeVar("T")
 PATIENCE = 12
 """How many calls in a row may fail, after the AWS CLI's own retries."""
-_CODE = re.compile(r"An error occurred \((\w+)\)")
-_ANSWERS = {
+_AWS_ERROR_CODE = re.compile(r"An error occurred \((\w+)\)")
+_REQUIRED_RESPONSE_KEYS = {
     "start-execution": ("executionArn",),
     "describe-execution": ("executionArn", "name", "status", "startDate", "input"),
     "get-execution-history": ("events",),
@@ -28,15 +28,17 @@ _ANSWERS = {
     "invoke": ("StatusCode",),
     "register-task-definition": ("taskDefinition",),
 }
-"""The key that a valid response of each operation has."""
-_OURS = re.compile(r"credentials|region|profile|usage:", re.IGNORECASE)
+_LOCAL_CLI_ERROR = re.compile(r"credentials|region|profile|usage:", re.IGNORECASE)
 """The AWS CLI's own errors, raised before it calls AWS. In version 1 their exit status is the same
 as that of a lost response."""
 
 
 class CallFailed(Exception):
-    """A call failed. ``code``: AWS's error code; empty if AWS did not respond. ``passing``: whether
-    the call may have taken effect, and is safe to repeat."""
+    """An AWS CLI call failed.
+
+    ``code``: AWS's error code, or an empty string if AWS didn't respond.
+    ``passing``: the failure is transient. The call may have taken effect, and is safe to repeat.
+    """
 
     def __init__(self, code: str, message: str, passing: bool = False) -> None:
         super().__init__(message)
@@ -45,17 +47,20 @@ class CallFailed(Exception):
 
 
 def call(
-    operation: str, service: str = "stepfunctions", /, *words: str, **parameters: str
+    operation: str, service: str = "stepfunctions", /, *arguments: str, **parameters: str
 ) -> dict[str, Any]:
-    """Make one call; ``words`` and ``parameters`` are the CLI's arguments and options. Raises
-    ``CallFailed``, also for an incomplete response: the AWS CLI prints nothing and exits with 0 if
-    a proxy returns its own page."""
-    command = ["aws", service, operation, *words, "--output", "json"]
+    """Run the AWS CLI once, and return its JSON response.
+
+    Each of ``parameters`` becomes an option, or a bare flag if its value is empty. Raises
+    ``CallFailed``, even for an incomplete response: the AWS CLI prints nothing and exits with 0 if
+    a proxy returns its own page.
+    """
+    command = ["aws", service, operation, *arguments, "--output", "json"]
     for name, value in parameters.items():
         option = f"--{name.replace('_', '-')}"
         command += [option, value] if value else [option]
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             command,
             capture_output=True,
             text=True,
@@ -67,35 +72,41 @@ def call(
         raise CallFailed(
             "", "the AWS CLI is not installed on this runner; install it in an earlier step"
         ) from None
-    if done.returncode:
-        code = _CODE.search(done.stderr)
-        said = " ".join(done.stderr.split()) or f"the AWS CLI exited with code {done.returncode}"
-        name = code[1] if code else ""
-        raise CallFailed(name, said, passing=_is_passing(name, said))
-    return _read(operation, done.stdout)
+    if process.returncode:
+        code_match = _AWS_ERROR_CODE.search(process.stderr)
+        message = (
+            " ".join(process.stderr.split()) or f"the AWS CLI exited with code {process.returncode}"
+        )
+        name = code_match[1] if code_match else ""
+        raise CallFailed(name, message, passing=_is_transient(name, message))
+    return _parse_response(operation, process.stdout)
 
 
-def patiently(attempt: Callable[[], T], pause: float) -> T:
-    """Repeat a call while its failure may pass, ``pause`` seconds apart."""
+def patiently(attempt: Callable[[], T], pause_seconds: float) -> T:
+    """Return the result of ``attempt``, retrying transient failures up to ``MAX_RETRIES`` times."""
     for _ in range(PATIENCE):
         try:
             return attempt()
         except CallFailed as error:
             if not error.passing:
                 raise
-        time.sleep(pause)
+        time.sleep(pause_seconds)
     return attempt()
 
 
 def invoke(function: str, event: dict[str, Any]) -> dict[str, Any]:
-    """Invoke a function that only reads, and return its result. Raises ``CallFailed``."""
+    """Invoke a read-only Lambda function, and return its result. Raises ``CallFailed``."""
     with tempfile.TemporaryDirectory() as folder:
-        sent, received = Path(folder, "event.json"), Path(folder, "result.json")
-        sent.write_text(json.dumps(event), encoding="utf-8")
-        payload = f"fileb://{sent}"  # version 2 of the AWS CLI would take text for base64
-        answer = call("invoke", "lambda", str(received), function_name=function, payload=payload)
-        text = received.read_text(encoding="utf-8", errors="replace")
-    if "FunctionError" not in answer:
+        event_file, result_file = Path(folder, "event.json"), Path(folder, "result.json")
+        event_file.write_text(json.dumps(event), encoding="utf-8")
+        payload = (
+            f"fileb://{event_file}"  # version 2 of the AWS CLI would decode plain text as base64
+        )
+        response = call(
+            "invoke", "lambda", str(result_file), function_name=function, payload=payload
+        )
+        text = result_file.read_text(encoding="utf-8", errors="replace")
+    if "FunctionError" not in response:
         with contextlib.suppress(ValueError, TypeError):
             return dict(json.loads(text))
     raise CallFailed(
@@ -112,37 +123,48 @@ def register(definition: dict[str, Any]) -> str:
         file = Path(folder, "task-definition.json")
         file.write_text(json.dumps(definition), encoding="utf-8")
         try:
-            answer = call("register-task-definition", "ecs", cli_input_json=f"file://{file}")
+            response = call("register-task-definition", "ecs", cli_input_json=f"file://{file}")
         except CallFailed as error:
-            said = re.sub(r", value: .*?(?=, type: <class)", "", str(error))
+            message = re.sub(r", value: .*?(?=, type: <class)", "", str(error))
             if error.code.startswith("AccessDenied"):
-                said += (
+                message += (
                     "; to grant the stack's role this permission, set github.register = true and "
                     "redeploy the stack"
                 )
-            raise CallFailed(error.code, f"task-definition: registration failed: {said}") from None
-    return str(answer["taskDefinition"]["taskDefinitionArn"])
+            raise CallFailed(
+                error.code, f"task-definition: registration failed: {message}"
+            ) from None
+    return str(response["taskDefinition"]["taskDefinitionArn"])
 
 
-def _is_passing(code: str, said: str) -> bool:
-    """Whether the call reached AWS, and its effect is unknown."""
-    return code.isdigit() or (not code and not _OURS.search(said))
+def _is_transient(code: str, message: str) -> bool:
+    """Return whether a failed call was sent, but its effect is unknown.
+
+    That's the case if the error code is a bare HTTP status, or if there is no code and the error
+    isn't one of the AWS CLI's own.
+    """
+    return code.isdigit() or (not code and not _LOCAL_CLI_ERROR.search(message))
 
 
-def _read(operation: str, text: str) -> dict[str, Any]:
+def _parse_response(operation: str, text: str) -> dict[str, Any]:
+    """Parse the AWS CLI's output. Raises ``CallFailed`` if it isn't a complete AWS response."""
     try:
-        answer = json.loads(text or "null")
+        response = json.loads(text or "null")
     except ValueError:
-        answer = None
-    if not isinstance(answer, dict) or not answer.keys() >= set(_ANSWERS[operation]):
-        said = f"printed {' '.join(text.split())[:80]!r}" if text.strip() else "printed nothing"
+        response = None
+    if not isinstance(response, dict) or not response.keys() >= set(
+        _REQUIRED_RESPONSE_KEYS[operation]
+    ):
+        output_description = (
+            f"printed {' '.join(text.split())[:80]!r}" if text.strip() else "printed nothing"
+        )
         raise CallFailed(
             "",
-            f"the AWS CLI reported success for {operation} but {said}, which is not a valid AWS "
+            f"the AWS CLI reported success for {operation} but {output_description}, which is not a valid AWS "
             "response. Check the runner's proxy and endpoint settings",
             passing=True,
         )
-    return answer
+    return response
 
 
 class History:
@@ -153,7 +175,7 @@ class History:
 
     def __init__(self, execution: str) -> None:
         self._execution = execution
-        self._known = 0
+        self._last_event_id = 0
 
     def read(self) -> list[Event]:
         """Return the new events, oldest first. Raises ``CallFailed``.
@@ -161,20 +183,20 @@ class History:
         The API cannot list the events after a given one. So this reads the newest ones backwards,
         more each time, until it reaches the last known event.
         """
-        wanted = self.STEP
+        max_items = self.STEP
         while True:
-            answer = call(
+            response = call(
                 "get-execution-history",
                 execution_arn=self._execution,
                 reverse_order="",
-                max_items=str(wanted),
+                max_items=str(max_items),
             )
-            events = answer["events"]
+            events = response["events"]
             if not events:  # reads are eventually consistent, and the execution is new
                 return []
-            if not answer.get("NextToken") or events[-1]["id"] <= self._known + 1:
+            if not response.get("NextToken") or events[-1]["id"] <= self._last_event_id + 1:
                 break
-            wanted *= 4
-        new = [event for event in reversed(events) if event["id"] > self._known]
-        self._known = events[0]["id"]
-        return [read for event in new if (read := read_event(event))]
+            max_items *= 4
+        new_events = [event for event in reversed(events) if event["id"] > self._last_event_id]
+        self._last_event_id = events[0]["id"]
+        return [parsed for event in new_events if (parsed := read_event(event))]

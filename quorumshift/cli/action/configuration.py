@@ -31,6 +31,7 @@ class FileSafeguards:
     path: str
     safeguards: Safeguards | None = None
     is_required: bool = False
+    """Whether the state machine must refuse the deployment if the stacks lack a safeguard."""
     error: str = ""
 
     def add_to_request(self, inputs: Asked) -> Asked:
@@ -41,7 +42,10 @@ class FileSafeguards:
         return replace(inputs, input=json.dumps(request, sort_keys=True))
 
     def describe_difference(self, execution_data: Mapping[str, Any]) -> str:
-        """Return a warning about an execution whose request is valid, or an empty string."""
+        """Return a warning if the stacks lack the file's safeguards, or can't be compared with it.
+
+        ``execution_data`` must come from an execution that has already validated its request.
+        """
         if self.safeguards is None or "safeguards" not in execution_data:
             reason = self.error or "the stacks are older than this action"
             return f"Cannot confirm that the stacks have the safeguards in {self.path}: {reason}."
@@ -71,10 +75,11 @@ def read_safeguards(inputs: Asked) -> FileSafeguards | None:
         if inputs.config and is_new_version:
             raise BadInput(f"config: {error}") from None
         return FileSafeguards(path, error=str(error))
-    if configuration.layout.brings_hooks:  # such a service gets its alarms only when it's deployed
+    # A service that gets its hooks from each deployment gets its alarms only then, too.
+    if configuration.layout.brings_hooks:
         safeguards = replace(safeguards, alarms=None)
-    # As in the CLI, a guard's differences only cause a warning. Older stacks reject the key, so a
-    # rollback must not send it.
+    # As in the CLI, a guard's differences only cause a warning. Older stacks reject
+    # `requireSafeguards`, so a rollback must not send it.
     is_blue_green = configuration.layout.has_load_balancer
     is_rollback = request.get("taskDefinition") == PREVIOUS
     return FileSafeguards(

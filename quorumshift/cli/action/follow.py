@@ -1,4 +1,8 @@
-"""Starts an execution of ``deploy``, or takes one that exists, and follows it in a job's log."""
+"""Starts or reattaches to an execution of ``deploy``, and follows it in a GitHub job's log.
+
+An execution's *record* is the JSON summary of its progress and result. An *attempt* is one try of a
+workflow run: each "Re-run job" increases the attempt number.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +33,11 @@ from quorumshift.report.timeline import Timeline
 from quorumshift.report.views import view_of
 from quorumshift.report.web.page import PageModel, as_html
 
-_AGAIN = (
+_REATTACHED_MESSAGE = (
     "This workflow run already started an execution. Instead of deploying again, this re-run "
     "follows that execution"
 )
-_NOTHING_NAMED = (
+_EMPTY_INPUTS_WARNING = (
     "The image, source and task-definition inputs are all empty, so the current revision will be "
     "redeployed. If you intended that, set task-definition: current. If the image comes from an "
     "earlier job, pass only the tag or digest, because GitHub drops job outputs that contain a "
@@ -50,11 +54,11 @@ class ExecutionFollower:
     """Follows one execution from its start to the job summary."""
 
     def __init__(self, request: Asked, environment: Mapping[str, str], log: JobLog) -> None:
-        self._asked = request
+        self._inputs = request
         self._environment = environment
         self._log = log
-        self._every = poll_seconds(environment)
-        self._chronicle = Timeline()
+        self._poll_seconds = poll_seconds(environment)
+        self._timeline = Timeline()
         self._events: list[Event] = []
         self._execution: Execution | None = None
         self._file_to_compare: FileSafeguards | None = None
@@ -65,71 +69,79 @@ class ExecutionFollower:
         Raises ``CallFailed``, and ``BadInput`` if the configuration file is invalid or the existing
         execution has a different input.
         """
-        if self._asked.names_nothing:
-            self._log.warning("Redeploying the current revision", _NOTHING_NAMED)
-        for warning in self._asked.warnings:
+        if self._inputs.names_nothing:
+            self._log.warning("Redeploying the current revision", _EMPTY_INPUTS_WARNING)
+        for warning in self._inputs.warnings:
             self._log.warning("Check the task definition", warning)
-        self._file_to_compare = read_safeguards(self._asked)
+        self._file_to_compare = read_safeguards(self._inputs)
         if self._file_to_compare:
-            self._asked = self._file_to_compare.add_to_request(self._asked)
-        current = int(self._environment.get("GITHUB_RUN_ATTEMPT") or 1)
-        attempt = attempt_to_follow(self._asked, current, self._every)
-        self._asked = self._asked.for_attempt(attempt)
-        if attempt == current > 1:
+            self._inputs = self._file_to_compare.add_to_request(self._inputs)
+        current_attempt = int(self._environment.get("GITHUB_RUN_ATTEMPT") or 1)
+        attempt = attempt_to_follow(self._inputs, current_attempt, self._poll_seconds)
+        self._inputs = self._inputs.for_attempt(attempt)
+        if attempt == current_attempt > 1:
             self._log.say("The previous attempt created no deployment, so this re-run tries again.")
-        if definition := self._asked.definition:
-            self._asked = self._asked.naming(
-                self._registered_before(attempt) or register(definition)
+        if definition := self._inputs.definition:
+            self._inputs = self._inputs.naming(
+                self._find_registered_revision(attempt) or register(definition)
             )
         try:
-            self._patiently(
-                "start-execution",  # the same name and input twice is one execution
-                state_machine_arn=self._asked.machine,
-                name=self._asked.name,
-                input=self._asked.input,
+            self._call_with_retries(
+                "start-execution",  # idempotent for the same name and input
+                state_machine_arn=self._inputs.machine,
+                name=self._inputs.name,
+                input=self._inputs.input,
             )
         except CallFailed as error:
             if error.code != "ExecutionAlreadyExists":
                 raise
-            found = self._patiently("describe-execution", execution_arn=self._asked.execution)
-            if found["input"] != self._asked.input:
+            existing = self._call_with_retries(
+                "describe-execution", execution_arn=self._inputs.execution
+            )
+            if existing["input"] != self._inputs.input:
                 raise BadInput(
-                    f"this job already started execution {self._asked.name} with different input: "
-                    f"{found['input']}. A job can deploy only once, so move this step to another "
+                    f"this job already started execution {self._inputs.name} with different input: "
+                    f"{existing['input']}. A job can deploy only once, so move this step to another "
                     "job"
                 ) from None
-            self._log.say(f"{_AGAIN}, whose status is {found['status']}.")
-        self._put_out("execution-arn", self._asked.execution)
-        self._log.say(f"execution: {self._asked.execution}")
-        if self._asked.console:
-            self._log.say(f"console: {self._asked.console}")
+            self._log.say(f"{_REATTACHED_MESSAGE}, whose status is {existing['status']}.")
+        self._set_output("execution-arn", self._inputs.execution)
+        self._log.say(f"execution: {self._inputs.execution}")
+        if self._inputs.console:
+            self._log.say(f"console: {self._inputs.console}")
 
-    def _registered_before(self, attempt: int) -> str:
-        """The revision that an earlier attempt of this run has registered and started, if any."""
+    def _find_registered_revision(self, attempt: int) -> str:
+        """Return the revision that ``attempt``'s execution deploys, so that a re-run reuses it.
+
+        Returns an empty string if the execution doesn't exist. Raises ``BadInput`` if another step
+        of the current attempt started it.
+        """
         try:
-            found = self._patiently("describe-execution", execution_arn=self._asked.execution)
+            existing = self._call_with_retries(
+                "describe-execution", execution_arn=self._inputs.execution
+            )
         except CallFailed as error:
             if error.code != "ExecutionDoesNotExist":
                 raise
             return ""
         if self._environment.get("GITHUB_RUN_ATTEMPT") == str(attempt):
             raise BadInput(
-                f"this job has already started the execution {self._asked.name}; a job can "
+                f"this job has already started the execution {self._inputs.name}; a job can "
                 "deploy only once, so move this step to another job"
             )
-        return str(json.loads(found["input"]).get("taskDefinition") or "current")
+        return str(json.loads(existing["input"]).get("taskDefinition") or "current")
 
-    def _patiently(self, operation: str, **parameters: str) -> dict[str, Any]:
-        return patiently(lambda: call(operation, **parameters), self._every)
+    def _call_with_retries(self, operation: str, **parameters: str) -> dict[str, Any]:
+        return patiently(lambda: call(operation, **parameters), self._poll_seconds)
 
     def follow(self, until: Callable[[Document], bool] = lambda _: False) -> Document:
         """Log the execution until it ends or its data satisfies ``until``, and return its record.
         Raises ``CallFailed`` if AWS stays unreachable."""
-        history = History(self._asked.execution)
+        history = History(self._inputs.execution)
         failures = 0
         while True:
             try:
-                described = call("describe-execution", execution_arn=self._asked.execution)
+                response = call("describe-execution", execution_arn=self._inputs.execution)
                 # Read after the status, so that a finished execution's history is complete.
                 events = history.read()
                 failures = 0
@@ -138,134 +150,138 @@ class ExecutionFollower:
                 if failures > PATIENCE or error.code.startswith(("ExpiredToken", "AccessDenied")):
                     raise
             else:
-                self._execution = read_execution(described)
+                self._execution = read_execution(response)
                 self._events += events
-                news = [one for event in events for one in self._chronicle.take(event)]
-                self._log.show(news, self._chronicle.chapter)
+                new_entries = [entry for event in events for entry in self._timeline.take(event)]
+                self._log.show(new_entries, self._timeline.chapter)
                 self._warn_of_missing_safeguards()
-                if not self._execution.running or until(self._chronicle.place.document):
-                    return self._record(self._execution)
-            time.sleep(self._every)
+                if not self._execution.running or until(self._timeline.place.document):
+                    return self._build_record(self._execution)
+            time.sleep(self._poll_seconds)
 
     def _warn_of_missing_safeguards(self) -> None:
-        """Compare the configuration file once, as soon as the request has been validated."""
-        data = self._chronicle.place.document
+        """Compare the configuration file with the stacks once, as soon as the execution has
+        validated its request."""
+        data = self._timeline.place.document
         if self._file_to_compare and "request" in data:
             if warning := self._file_to_compare.describe_difference(data):
                 self._log.warning("Check the stacks", warning)
             self._file_to_compare = None
 
-    def finish(self, found: Document) -> int:
+    def finish(self, execution_record: Document) -> int:
         """Write the summary and the outputs, and return the exit code."""
-        ending = ExecutionResult(found["ending"])
-        again = (
+        ending = ExecutionResult(execution_record["ending"])
+        retry_advice = (
             "To try again, start a new workflow run. Re-running this job only reports the same "
             "result."
         )
         if ending in RETRIED:
-            again = "No deployment was created. To try again, re-run this job."
-        self._put_out("ending", ending)
-        self.report(found, "" if ending is ExecutionResult.DEPLOYED else again)
+            retry_advice = "No deployment was created. To try again, re-run this job."
+        self._set_output("ending", ending)
+        self.report(execution_record, "" if ending is ExecutionResult.DEPLOYED else retry_advice)
         if ending is ExecutionResult.DEPLOYED:
-            self._put_out("image", read_pinned_image(found))
-            self._log.notice("quorumshift", titled(found))
+            self._set_output("image", read_pinned_image(execution_record))
+            self._log.notice("quorumshift", titled(execution_record))
         elif ending is ExecutionResult.SKIPPED:
-            self._log.warning(titled(found), found["cause"])
+            self._log.warning(titled(execution_record), execution_record["cause"])
             return ExitCode.DEPLOYED  # `when-busy: skip` asks for a job that passes
         else:
-            self._log.error(titled(found), found["cause"])
+            self._log.error(titled(execution_record), execution_record["cause"])
             commit = self._environment.get("GITHUB_SHA", "")
-            request, cause = json.loads(self._asked.input), str(found["cause"])
+            request, cause = json.loads(self._inputs.input), str(execution_record["cause"])
             if advice := explain_old_stacks(cause) or explain_refusal(request, cause, commit):
                 self._log.error("quorumshift", advice)
-            self._log.say(again)
+            self._log.say(retry_advice)
         return code_of(ending)
 
-    def report(self, found: Document, footer: str) -> None:
+    def report(self, execution_record: Document, footer: str) -> None:
         """Write the summary, the warnings, and the outputs that describe the deployment."""
-        self._summarise(footer)
-        self._put_out("task-definition", get_mapping(found, "revision").get("to") or "")
-        self._put_out("deployment-id", found["deployment"] or "")
-        self._keep_report(str(found["deployment"] or ""))
-        for text in texts(get_mapping(found, "revision"), "warnings"):
-            self._log.warning("quorumshift", text)
+        self._write_summary(footer)
+        self._set_output(
+            "task-definition", get_mapping(execution_record, "revision").get("to") or ""
+        )
+        self._set_output("deployment-id", execution_record["deployment"] or "")
+        self._write_html_report(str(execution_record["deployment"] or ""))
+        for warning in texts(get_mapping(execution_record, "revision"), "warnings"):
+            self._log.warning("quorumshift", warning)
 
-    def _keep_report(self, deployment: str) -> None:
+    def _write_html_report(self, deployment: str) -> None:
         """Write the deployment's HTML report to a file that a later step can upload."""
         folder = self._environment.get("RUNNER_TEMP")
         if not folder or not self._execution:
             return
         model = PageModel(Policy())
-        hands_over = deployment and view_of(self._chronicle.document).handovers_of()
-        model.take_all(self._events, self._votes_moved(deployment) if hands_over else ())
-        file = Path(folder) / f"{self._asked.name}.html"
+        has_handovers = deployment and view_of(self._timeline.document).handovers_of()
+        model.take_all(
+            self._events, self._read_handover_events(deployment) if has_handovers else ()
+        )
+        file = Path(folder) / f"{self._inputs.name}.html"
         html = as_html(model.whole(self._execution, time.time()))
         file.write_text(html, encoding="utf-8")
-        self._put_out("report", str(file))
+        self._set_output("report", str(file))
 
-    def _votes_moved(self, deployment: str) -> list[Event]:
-        """Read the events of the handovers. Those that do not exist or may not be read are
-        skipped."""
-        found: list[Event] = []
-        names = names_of_handovers(deployment)
-        for name in names if "rollback" in self._chronicle.document else names[:1]:
+    def _read_handover_events(self, deployment: str) -> list[Event]:
+        """Read the events of a deployment's handovers, oldest first, skipping any execution that is
+        missing or unreadable."""
+        events: list[Event] = []
+        names = names_of_handovers(deployment)  # the forward handover, then the reverse ones
+        for name in names if "rollback" in self._timeline.document else names[:1]:
             with contextlib.suppress(CallFailed):
-                found += History(f"{self._asked.handovers}:{name}").read()
-        return sorted(found, key=lambda event: event.at)
+                events += History(f"{self._inputs.handovers}:{name}").read()
+        return sorted(events, key=lambda event: event.at)
 
-    def leave(self, why: str) -> None:
+    def leave(self, reason: str) -> None:
         """Report that the job stops following while the deployment continues, and how to stop
         it."""
-        text = f"{why} {self.how_it_is_left()}"
+        text = f"{reason} {self.how_it_is_left()}"
         self._log.error("Stopped following the deployment", text)
-        self._summarise(markdown(text))
+        self._write_summary(markdown(text))
 
     def how_it_is_left(self) -> str:
-        """Describe what continues, and name the command that stops it safely."""
-        known = self._execution is not None
-        goes_on = (
+        """Return a message that the deployment continues, with the command that stops it safely."""
+        has_started = self._execution is not None
+        status = (
             "The deployment is still running"
-            if known
+            if has_started
             else "If the execution started, it is still running"
         )
-        back = f"quorumshift stop {self._asked.name}"
-        return (
-            f"{goes_on}. To stop it and {view_of(self._chronicle.document).stop_does}, run: {back}"
-        )
+        stop_command = f"quorumshift stop {self._inputs.name}"
+        return f"{status}. To stop it and {view_of(self._timeline.document).stop_does}, run: {stop_command}"
 
-    def _summarise(self, footer: str) -> None:
+    def _write_summary(self, footer: str) -> None:
+        """Write the job summary, which is only ``footer`` if the execution was never read."""
         page = footer
         if self._execution:
-            found = self._record(self._execution)
-            page = as_markdown(found, self._chronicle, self._asked.console, footer)
+            execution_record = self._build_record(self._execution)
+            page = as_markdown(execution_record, self._timeline, self._inputs.console, footer)
         add_to_summary(self._environment, page)
 
-    def _record(self, execution: Execution) -> Document:
-        return record(execution, self._chronicle.place, time.time())
+    def _build_record(self, execution: Execution) -> Document:
+        return record(execution, self._timeline.place, time.time())
 
-    def _put_out(self, name: str, value: str) -> None:
+    def _set_output(self, name: str, value: str) -> None:
         set_output(self._environment, name, value)
 
 
 def deploy(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
-    """Deploy and follow; return the exit code. Raises ``BadInput``."""
-    following = ExecutionFollower(inputs, environment, log)
+    """Start a deployment, follow it to its end, and return the exit code. Raises ``BadInput``."""
+    follower = ExecutionFollower(inputs, environment, log)
     try:
-        following.start()
+        follower.start()
     except CallFailed as error:
         if error.passing:
-            following.leave(f"{error}. Could not confirm whether the execution started.")
+            follower.leave(f"{error}. Could not confirm whether the execution started.")
         else:
             log.error("Deployment not started", str(error))
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        following.leave("The job was cancelled.")
+        follower.leave("The job was cancelled.")
         return ExitCode.INTERRUPTED
     try:
-        return following.finish(following.follow())
+        return follower.finish(follower.follow())
     except CallFailed as error:
-        following.leave(f"{error}.")
+        follower.leave(f"{error}.")
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        following.leave("The job was cancelled.")
+        follower.leave("The job was cancelled.")
         return ExitCode.INTERRUPTED

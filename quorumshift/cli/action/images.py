@@ -16,7 +16,7 @@ from quorumshift.domain.request.images import digest_of, private_registry, repos
 from quorumshift.domain.request.request import parse_image
 from quorumshift.domain.serialization import get_mapping
 
-_SHORT_SHA = 7
+_SHORT_SHA_LENGTH = 7
 _OLD_STACK_ERRORS = ("source and taskDefinition: cannot be used", "updateSidecars: unknown key")
 _HOW_TO_PIN = (
     "If the file pins its image on purpose, set PINNED_IMAGE to true in the example workflow, or "
@@ -27,29 +27,42 @@ _HOW_TO_PIN = (
 def fill_images(
     definition: dict[str, Any], path: str, request: Mapping[str, object]
 ) -> dict[str, object]:
-    """Give every container an image that ECS accepts, and return the keys to add to the request.
-    Raises ``BadFile`` and ``InvalidRequest``."""
+    """Replace the image placeholders in ``definition``, and return the keys to add to the request.
+
+    Each placeholder becomes the requested image, or ``PENDING_IMAGE``, which ECS accepts and the
+    state machine replaces later. Raises ``BadFile`` and ``InvalidRequest``.
+    """
     image = str(request.get("image", ""))
-    unset = placeholder_containers(definition, path, has_image=bool(image) or "source" in request)
+    placeholders = placeholder_containers(
+        definition, path, has_image=bool(image) or "source" in request
+    )
     is_full_uri = bool(image and parse_image(image).registry)
     # A missing image may be a mistake in a sidecar, which only the state machine can detect.
-    fill_now = is_full_uri and all(map(has_codepipeline_placeholder, unset))
-    for container in unset:
+    fill_now = is_full_uri and all(map(has_codepipeline_placeholder, placeholders))
+    for container in placeholders:
         container["image"] = image if fill_now else PENDING_IMAGE
     images = [str(container["image"]) for container in definition["containerDefinitions"]]
     # Older stacks would leave the sidecars unchanged. They reject this key instead.
     return {"updateSidecars": True} if image and _may_affect_sidecars(images, image) else {}
 
 
-def _may_affect_sidecars(images: list[str], new: str) -> bool:
+def _may_affect_sidecars(images: list[str], new_image: str) -> bool:
+    """Return whether a sidecar may share the server's image, and so need ``new_image`` too.
+
+    ``images`` has one entry for each container. The action doesn't know which is the server, so it
+    looks for a duplicate among the likely images, or among all of them if none is likely.
+    """
     if PENDING_IMAGE in images:
         return len(images) > 1
-    likely_own = [
+    likely_server_images = [
         image
         for image in images
-        if private_registry(image.partition("/")[0]) or repository_of(image) == repository_of(new)
+        if private_registry(image.partition("/")[0])
+        or repository_of(image) == repository_of(new_image)
     ]
-    return any(images.count(image) > 1 for image in likely_own or images if image != new)
+    return any(
+        images.count(image) > 1 for image in likely_server_images or images if image != new_image
+    )
 
 
 def warn_of_unchanged_image(
@@ -57,8 +70,10 @@ def warn_of_unchanged_image(
 ) -> list[str]:
     """Return a warning if a push deploys a file whose images don't mention the pushed commit. This
     isn't an error, because an earlier step may have written a new digest or version to the file."""
-    commit = environment.get("GITHUB_SHA", "")[:_SHORT_SHA]
-    has_commit = any(commit in str(one["image"]) for one in definition["containerDefinitions"])
+    commit = environment.get("GITHUB_SHA", "")[:_SHORT_SHA_LENGTH]
+    has_commit = any(
+        commit in str(container["image"]) for container in definition["containerDefinitions"]
+    )
     if has_commit or environment.get("GITHUB_EVENT_NAME") != "push":
         return []
     return [
@@ -78,7 +93,7 @@ def read_pinned_image(record: Mapping[str, Any]) -> str:
 def explain_refusal(request: Mapping[str, Any], cause: str, commit: str) -> str:
     """Return advice if the state machine couldn't put the new image into the requested revision,
     or an empty string. ``commit`` is the commit that started the workflow."""
-    if ":" not in request.get("taskDefinition", ""):
+    if ":" not in request.get("taskDefinition", ""):  # no specific revision was requested
         return ""
     if any(error in cause for error in _OLD_STACK_ERRORS):
         return (

@@ -22,8 +22,8 @@ from quorumshift.report.github import JobLog
 
 def main() -> int:
     """Run the step; return the exit code."""
-    signal.signal(signal.SIGTERM, _interrupt)
-    signal.signal(signal.SIGINT, _interrupt)
+    signal.signal(signal.SIGTERM, _handle_cancellation)
+    signal.signal(signal.SIGINT, _handle_cancellation)
     tracebacks_made_safe(job_line)
     log = JobLog(sys.stdout)
     try:
@@ -35,8 +35,11 @@ def main() -> int:
         return ExitCode.USAGE
 
 
-def _interrupt(number: int, frame: FrameType | None) -> None:
-    """Handle a cancelled job. The runner sends SIGINT, SIGTERM 7.5 s later, and kills at 10 s."""
+def _handle_cancellation(number: int, frame: FrameType | None) -> None:
+    """Raise ``KeyboardInterrupt`` when the job is cancelled, and ignore further signals.
+
+    The runner sends SIGINT, then SIGTERM 7.5 s later, and kills the process at 10 s.
+    """
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     raise KeyboardInterrupt

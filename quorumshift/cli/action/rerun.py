@@ -13,23 +13,29 @@ RETRIED = (ExecutionResult.REFUSED, ExecutionResult.SKIPPED)
 """The endings of executions that created no deployment, for example because another was running."""
 
 
-def attempt_to_follow(inputs: Asked, current: int, pause: float) -> int:
-    """Return the attempt whose execution the job follows: the latest one that started an execution,
-    or ``current`` if that ended without a deployment. Raises ``CallFailed``."""
+def attempt_to_follow(inputs: Asked, current: int, pause_seconds: float) -> int:
+    """Return the number of the workflow attempt whose execution the job starts or follows.
+
+    That's the latest attempt that started an execution, or ``current`` if that execution ended
+    without a deployment. It's 1 if no attempt has started one. Raises ``CallFailed``.
+    """
     for attempt in range(current - 1, 0, -1):
-        if result := _result(inputs.for_attempt(attempt).execution, pause):
+        if result := _fetch_result(inputs.for_attempt(attempt).execution, pause_seconds):
             return current if result in RETRIED else attempt
     return 1
 
 
-def _result(execution: str, pause: float) -> ExecutionResult | None:
+def _fetch_result(execution: str, pause_seconds: float) -> ExecutionResult | None:
+    """Return an execution's result so far, or ``None`` if the execution doesn't exist."""
     try:
-        described = patiently(partial(call, "describe-execution", execution_arn=execution), pause)
+        response = patiently(
+            partial(call, "describe-execution", execution_arn=execution), pause_seconds
+        )
     except CallFailed as error:
         if error.code == "ExecutionDoesNotExist":
             return None
         raise
     timeline = Timeline()
-    for event in patiently(History(execution).read, pause):
+    for event in patiently(History(execution).read, pause_seconds):
         timeline.take(event)
-    return ending(described["status"], timeline.place)
+    return ending(response["status"], timeline.place)

@@ -1,6 +1,7 @@
-"""The action with the input ``wait``: two steps around another step's deployment.
+"""Implements the action's ``wait`` input: one step before another tool deploys, and one after.
 
-They are the two halves of ``quorumshift wait``. The first leaves its baseline in a file.
+They are the two halves of ``quorumshift wait``. The first step saves the guard's state (the
+*baseline*) to a file. The second reports the result of whatever was deployed since then.
 """
 
 from __future__ import annotations
@@ -36,8 +37,10 @@ from quorumshift.report.github import JobLog
 from quorumshift.report.guard_view import is_outage
 from quorumshift.report.record import titled
 
-_GOES_ON = "Any deployment in progress will continue. Check it with `quorumshift status`."
-_RIGHTS = "See `quorumshift manual pipelines` for the required permissions."
+_DEPLOYMENT_CONTINUES = (
+    "Any deployment in progress will continue. Check it with `quorumshift status`."
+)
+_PERMISSIONS_ADVICE = "See `quorumshift manual pipelines` for the required permissions."
 
 
 def wait(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
@@ -46,35 +49,43 @@ def wait(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
     try:
         return step.before() if inputs.wait == BEFORE else step.after()
     except CallFailed as error:
-        advice = f"{_RIGHTS} {_GOES_ON}" if error.code.startswith("AccessDenied") else _GOES_ON
+        advice = (
+            f"{_PERMISSIONS_ADVICE} {_DEPLOYMENT_CONTINUES}"
+            if error.code.startswith("AccessDenied")
+            else _DEPLOYMENT_CONTINUES
+        )
         log.error("Deployment result unknown", f"{error}. {advice}")
         return ExitCode.BROKEN
     except KeyboardInterrupt:
-        log.error("Deployment result unknown", f"The job was cancelled. {_GOES_ON}")
+        log.error("Deployment result unknown", f"The job was cancelled. {_DEPLOYMENT_CONTINUES}")
         return ExitCode.INTERRUPTED
 
 
 class _WaitingStep:
-    """Also implements ``waiting.Guard``, through the AWS CLI."""
+    """Runs either step, and implements the ``waiting.Guard`` protocol through the AWS CLI."""
 
     def __init__(self, inputs: Asked, environment: Mapping[str, str], log: JobLog) -> None:
         self._inputs = inputs
         self._environment = environment
         self._log = log
-        self._every = poll_seconds(environment)
+        self._poll_seconds = poll_seconds(environment)
         self._followers: dict[str, ExecutionFollower] = {}
         # The runner empties this folder for each job. One job may wait for several guards.
         name = f"quorumshift-{inputs.machine.replace(':', '-')}.json"
-        self._baseline = Path(environment.get("RUNNER_TEMP", "."), name)
+        self._baseline_file = Path(environment.get("RUNNER_TEMP", "."), name)
 
     def before(self) -> int:
-        """Let an earlier deployment end, and store the baseline."""
+        """Wait for any earlier deployment to end, and save the baseline.
+
+        With ``skip-queue`` or during an outage, this doesn't wait, and records the running
+        execution as ``overtaken``.
+        """
         overtaken = ""
-        for execution in self._newest(status_filter="RUNNING"):
+        for execution in self._list_recent_executions(status_filter="RUNNING"):
             if self._inputs.skip_queue or not self._queue_behind(execution):
                 overtaken = execution
-        baseline = Baseline.of(self, next(iter(self._newest()), ""), overtaken)
-        self._baseline.write_text(json.dumps(asdict(baseline)), encoding="utf-8")
+        baseline = Baseline.of(self, next(iter(self._list_recent_executions()), ""), overtaken)
+        self._baseline_file.write_text(json.dumps(asdict(baseline)), encoding="utf-8")
         self._log.say("Ready to deploy. The 'wait: after' step will report the result.")
         return ExitCode.OK
 
@@ -84,28 +95,34 @@ class _WaitingStep:
             "Waiting for an earlier deployment to finish. For an urgent fix or revert, cancel "
             "this job and set skip-queue: true on this step."
         )
-        if self._follower(execution).follow(until=is_outage)["ending"] != ExecutionResult.RUNNING:
+        if (
+            self._create_follower(execution).follow(until=is_outage)["ending"]
+            != ExecutionResult.RUNNING
+        ):
             return True
         self._log.say(NO_QUEUE_IN_OUTAGE)
         return False
 
     def after(self) -> int:
         """Wait for the verdict on what was deployed since the baseline, and report it."""
-        if not self._baseline.exists():
+        if not self._baseline_file.exists():
             raise BadInput(
                 "'wait: after' requires a successful 'wait: before' step for the same state "
                 "machine in this job. Add one before your deployment step"
             )
-        baseline = Baseline(**json.loads(self._baseline.read_text(encoding="utf-8")))
-        ended = self._inputs.outcome
+        baseline = Baseline(**json.loads(self._baseline_file.read_text(encoding="utf-8")))
+        step_outcome = self._inputs.outcome
         tool_error = (
-            "" if ended == SUCCESS else f"your deployment step did not succeed (outcome: {ended})"
+            ""
+            if step_outcome == SUCCESS
+            else f"your deployment step did not succeed (outcome: {step_outcome})"
         )
         outcome = wait_for_outcome(self, baseline, tool_error)
-        self._report(outcome)
+        self._report_outcome(outcome)
         return outcome.code
 
-    def _report(self, outcome: Outcome) -> None:
+    def _report_outcome(self, outcome: Outcome) -> None:
+        """Write the outcome to the step's outputs, the job's log and its summary."""
         ending = ExecutionResult.FAILED
         if record := outcome.record:
             ending = ExecutionResult(record["ending"])
@@ -115,7 +132,8 @@ class _WaitingStep:
             ending = ExecutionResult.SKIPPED
             self._log.notice("quorumshift", UNCHANGED)
             add_to_summary(self._environment, UNCHANGED)
-        if outcome.code is ExitCode.ROLLED_BACK:  # also by ECS, or as a deployment that restores
+        # This includes a rollback by ECS, and a successful deployment of the previous version.
+        if outcome.code is ExitCode.ROLLED_BACK:
             ending = ExecutionResult.ROLLED_BACK
         set_output(self._environment, "ending", ending)
         if record and outcome.code is ExitCode.OK and ending is ExecutionResult.DEPLOYED:
@@ -129,41 +147,47 @@ class _WaitingStep:
             add_to_summary(self._environment, f"{markdown(error)}\n")
 
     def active(self) -> str:
-        return str(self._activity(time.time())["active"])
+        """Return the ID of the unfinished deployment, or an empty string."""
+        return str(self._fetch_activity(time.time())["active"])
 
     def is_held(self) -> bool:
-        return bool(self._activity(time.time()).get("held"))
+        return bool(self._fetch_activity(time.time()).get("held"))
 
     def given_up_since(self, at: float) -> str:
-        return str(self._activity(at)["givenUp"])
+        """Return why ECS abandoned a deployment since the time ``at``, or an empty string."""
+        return str(self._fetch_activity(at)["givenUp"])
 
     def executions_after(self, last: str) -> list[str]:
-        return list(takewhile(lambda arn: arn != last, self._newest()))
+        return list(takewhile(lambda arn: arn != last, self._list_recent_executions()))
 
     def follow(self, execution: str) -> Document:
-        return self._follower(execution).follow()
+        return self._create_follower(execution).follow()
 
-    def _follower(self, execution: str) -> ExecutionFollower:
+    def _create_follower(self, execution: str) -> ExecutionFollower:
+        """Create the follower for an execution's ARN, and keep it for the final report."""
         name = execution.rpartition(":")[2]
         inputs = replace(self._inputs, name=name, console=execution_page(execution))
         self._log.say(f"execution: {execution}")
         self._followers[execution] = ExecutionFollower(inputs, self._environment, self._log)
         return self._followers[execution]
 
-    def _newest(self, **which: str) -> list[str]:
-        which |= {"state_machine_arn": self._inputs.machine, "max_items": str(MOST_EXECUTIONS)}
-        listed = patiently(lambda: call("list-executions", **which), self._every)
-        return [execution["executionArn"] for execution in listed["executions"]]
+    def _list_recent_executions(self, **parameters: str) -> list[str]:
+        """Return the ARNs of the latest executions, newest first."""
+        parameters |= {"state_machine_arn": self._inputs.machine, "max_items": str(MOST_EXECUTIONS)}
+        response = patiently(lambda: call("list-executions", **parameters), self._poll_seconds)
+        return [execution["executionArn"] for execution in response["executions"]]
 
-    def _activity(self, since: float) -> dict[str, Any]:
+    def _fetch_activity(self, since: float) -> dict[str, Any]:
+        """Ask the guard's Lambda function for the active deployment, whether it's held, and whether
+        ECS abandoned a deployment after ``since``. Raises ``BadInput`` if it can't report that."""
         function = self._inputs.observer
-        answer = patiently(lambda: invoke(function, {ACTIVITY_SINCE: since}), self._every)
-        if "refusal" in answer:
-            raise BadInput(f"wait: {answer['refusal']}")
-        if "active" not in answer:
+        response = patiently(lambda: invoke(function, {ACTIVITY_SINCE: since}), self._poll_seconds)
+        if "refusal" in response:
+            raise BadInput(f"wait: {response['refusal']}")
+        if "active" not in response:
             raise BadInput(
                 f"wait: Lambda function {function} did not report the ECS deployment status. The "
                 "wait input requires a guard (rolling deployments) at least as new as this "
                 "action. Upgrade the guard with `quorumshift install`"
             )
-        return answer
+        return response
