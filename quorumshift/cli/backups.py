@@ -34,7 +34,8 @@ _READ_TIMEOUT_SECONDS = 5
 def snapshots_of(service: Service) -> Sequence[SavedSnapshot] | None:
     """Return the snapshots, newest first. If they can't be listed, print why and return
     ``None``."""
-    return _read_bucket(service)[0]
+    snapshots, _ = _read_bucket(service)
+    return snapshots
 
 
 def _read_bucket(service: Service) -> tuple[Sequence[SavedSnapshot] | None, bool]:
@@ -79,7 +80,7 @@ def snapshot_status(service: Service) -> SnapshotStatus | None:
     newest = next(iter(snapshots), None)
     age = max(0, round(age_of(newest, now))) if newest else None
     if not is_daily:
-        return SnapshotStatus(False, newest, age, "", ())
+        return SnapshotStatus(daily=False, newest=newest, age_seconds=age, failure="", kept=())
     failure = ""
     # If the cause of a failure can't be read, the snapshot's age is enough.
     with contextlib.suppress(QuorumshiftError), readable_errors(service.names):
@@ -96,7 +97,8 @@ def restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep
     A guarded cluster gets its server's own steps, followed by accepting the restored cluster. For
     blue/green, the steps refer to the manual.
     """
-    names, services = service.names, service.settings.ecs_services
+    names = service.names
+    services = service.settings.ecs_services
     account_options = ["--region", service.account.region]
     if service.options.profile:
         account_options += ["--profile", service.options.profile]
@@ -152,12 +154,10 @@ def _read_static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
 
     The result is empty with managed membership.
     """
+    if service.settings.manages_members:
+        return {}
     containers = {}
-    for node in (
-        ()
-        if service.settings.manages_members
-        else _get_rolling_deployments(service).fleet.services()
-    ):
+    for node in _get_rolling_deployments(service).fleet.services():
         contents = service.definitions.contents(node.primary.revision)
         by_name = {container["name"]: container for container in contents["containerDefinitions"]}
         containers[node.name] = by_name.get(service.definitions.container_name(contents), {})

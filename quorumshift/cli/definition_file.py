@@ -72,13 +72,12 @@ def read_definition(path: str, variables: Mapping[str, str]) -> dict[str, Any]:
     for key in definition.keys() & {"cpu", "memory"}:
         definition[key] = _stringify_scalar(definition[key])
     for container in containers:
-        for variable in (
-            container["environment"] if _is_list_of_objects(container.get("environment")) else ()
-        ):
-            variable["value"] = _stringify_scalar(variable.get("value", ""))
+        if _is_list_of_objects(container.get("environment")):
+            for variable in container["environment"]:
+                variable["value"] = _stringify_scalar(variable.get("value", ""))
     if _is_list_of_objects(tags := definition.pop("tags", [])):
         tags = [tag for tag in tags if not str(tag.get("key")).startswith("aws:")]
-    return {**definition, **({"tags": tags} if tags else {})}
+    return {**definition, "tags": tags} if tags else definition
 
 
 def placeholder_containers(
@@ -101,8 +100,8 @@ def placeholder_containers(
     if len(placeholders) > 1:
         raise BadFile(
             path,
-            f"has several image placeholders ({', '.join(placeholders)}), but a deployment takes one "
-            "image; set the sidecar images in the file",
+            f"has several image placeholders ({', '.join(placeholders)}), but a deployment takes "
+            "one image; set the sidecar images in the file",
         )
     if containers and not has_image:
         problem = (
@@ -150,12 +149,13 @@ def _render_variables(text: str, path: str, variables: Mapping[str, str]) -> str
 
     def substitute(match: re.Match[str]) -> str:
         """Return the first non-empty variable. The last of several arguments is the default."""
-        names = [quoted[1:-1] for quoted in re.findall(_QUOTED_STRING, match[2])]
-        if match[1] == "must_env" and names[0] not in variables:
+        function, arguments, json_escape = match.groups()
+        names = [quoted[1:-1] for quoted in re.findall(_QUOTED_STRING, arguments)]
+        if function == "must_env" and names[0] not in variables:
             raise build_error(match, f"must_env: the variable {names[0]} is not set; export it")
         default = names.pop() if len(names) > 1 else ""
         filled = next(filter(None, map(variables.get, names)), default)
-        return json.dumps(filled)[1:-1] if match[3] else filled
+        return json.dumps(filled)[1:-1] if json_escape else filled
 
     if '"taskDefinitionArn"' in text:  # output from AWS, so not a template
         return text

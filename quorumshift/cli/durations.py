@@ -31,11 +31,12 @@ def seconds_of(text: str) -> int:
     total = Fraction()
     previous_unit = None
     while part := _NUMBER_AND_UNIT.match(rest):
+        number, unit_name = part.groups()
         implied_unit = _NEXT_SMALLER.get(previous_unit) if previous_unit else 1
-        unit = _SECONDS_PER_UNIT.get(part[2]) if part[2] else implied_unit
+        unit = _SECONDS_PER_UNIT.get(unit_name) if unit_name else implied_unit
         if unit is None or (previous_unit and unit >= previous_unit):
             raise error
-        total += Fraction(part[1]) * unit
+        total += Fraction(number) * unit
         previous_unit = unit
         rest = rest[part.end() :]
     if rest or not total:

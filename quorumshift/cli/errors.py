@@ -123,4 +123,5 @@ def tracebacks_made_safe(escape_line: Callable[[str], str] = str) -> None:
         if failure.exc_type is not SystemExit:  # Python's default hook ignores it too
             print_traceback(failure.exc_type, failure.exc_value, failure.exc_traceback)
 
-    sys.excepthook, threading.excepthook = print_traceback, print_thread_traceback
+    sys.excepthook = print_traceback
+    threading.excepthook = print_thread_traceback

@@ -67,7 +67,8 @@ def observe_fleet(service: Service) -> FleetState:
     """
     cluster = Cluster(service)
     for _ in range(_MAX_OBSERVATION_ATTEMPTS):
-        state, services = cluster.look(None), reader_of(service).services()
+        state = cluster.look(None)
+        services = reader_of(service).services()
         tasks = {node.task for node in state.cluster.nodes if node.task}
         if tasks == {task for ecs_service in services for task in ecs_service.tasks}:
             return FleetState(
@@ -84,8 +85,10 @@ def as_the_guard_sees(
     This adds the ECS services, the guard's stored state and any ``quorumshift unlock`` to
     ``cluster``, so that a command reaches the same conclusions as the guard.
     """
-    deployments, settings = cast("RollingDeployments", service.deployments), service.settings
-    services, cluster_reader = deployments.fleet.survey(), Cluster(service)
+    deployments = cast("RollingDeployments", service.deployments)
+    settings = service.settings
+    services = deployments.fleet.survey()
+    cluster_reader = Cluster(service)
     state = deployments.known(services).with_unlock_tags(services, cluster.at)
     if unlock := state.unlocked(cluster.at):
         service_tasks = unlock.mark_tasks(service_tasks)
@@ -122,16 +125,14 @@ def predict(
     service: Service, state: FleetState, deployed_services: Collection[str], *, bakes: bool = False
 ) -> PlanPreview:
     """Predict the node replacements that would follow if these ECS services were deployed now."""
-    cluster, managed = Cluster(service), service.settings.manages_members
-    services = outdating(state.services, deployed_services)
-    dialect, policy, busy = cluster.dialect, state.policy, bool(state.busy)
+    cluster = Cluster(service)
     return preview_nodes(
         state.seen,
-        services,
-        dialect,
-        policy,
-        managed=managed,
-        under_way=busy,
+        outdating(state.services, deployed_services),
+        cluster.dialect,
+        state.policy,
+        managed=service.settings.manages_members,
+        under_way=bool(state.busy),
         bake_seconds=service.settings.node_bake_seconds if bakes else 0,
     )
 
@@ -154,25 +155,18 @@ def with_services(
     }
     revisions = service.service.revisions()
     task_by_address = {row.address: row.task for row in rows}
-    single_node_services = (
-        ecs_service
+    own_service_by_task = {
+        task: ecs_service.name
         for ecs_service in services
         if service.settings.services and ecs_service.desired <= 1
-    )
-    names = stable_names(
-        task_by_address,
-        {
-            task: ecs_service.name
-            for ecs_service in single_node_services
-            for task in ecs_service.tasks
-        },
-    )
+        for task in ecs_service.tasks
+    }
+    names = stable_names(task_by_address, own_service_by_task)
     # With static membership, a voter without a task belongs to a service that has no voting task.
     voters = [row for row in rows if row.standing is RaftRole.VOTER]
     voters_without_task = [row.address for row in voters if not row.task]
-    services_without_voter = {*service.settings.services} - {
-        service_by_task.get(str(row.task)) for row in voters
-    }
+    services_with_voter = {service_by_task.get(str(row.task)) for row in voters}
+    services_without_voter = {*service.settings.services} - services_with_voter
     inferred_services = (
         {}
         if service.settings.manages_members

@@ -140,12 +140,15 @@ class GuardViews(Views):
 
         def fetch_fresh_advice() -> str:
             cluster = Cluster(self.service).look(None).cluster
-            return next_step(as_the_guard_sees(self.service, cluster, service_tasks)[0], settings)
+            fresh_observation, _ = as_the_guard_sees(self.service, cluster, service_tasks)
+            return next_step(fresh_observation, settings)
 
         advice = next_step(guard_observation, settings)
         # A lost reply or an election can distort one observation, so a third breaks any tie.
-        if advice and advice != (second_advice := fetch_fresh_advice()):
-            advice = advice if fetch_fresh_advice() == advice else second_advice
+        if advice:
+            second_advice = fetch_fresh_advice()
+            if second_advice != advice and fetch_fresh_advice() != advice:
+                advice = second_advice
         gaps = [*gaps_of_growth(guard_observation), *(with_advice(gap, advice) for gap in gaps)]
         if (gap := gap_of_table(self._deployments)) and not self._predates_table():
             gaps.append(gap)
@@ -154,7 +157,8 @@ class GuardViews(Views):
         if is_quorum_lost := lacks_quorum(seen):
             fields["quorum"] = False
         if not advice and (record := find_held_record(guard_observation)):
-            has_twins = bool((hold := self.hold()) and hold.twins)
+            hold = self.hold()
+            has_twins = bool(hold and hold.twins)
             command = record.suggest_hold_command(twins=has_twins) or None
             return fields | {
                 "next": record.explain_hold_options(twins=has_twins),
@@ -253,7 +257,8 @@ class GuardViews(Views):
         Returns the plan as text or JSON, and whether it's safe.
         """
         service = self.service
-        hold, state = self.hold(), observe_fleet(service)
+        hold = self.hold()
+        state = observe_fleet(service)
         active = service.deployments.describe(state.busy) if state.busy else None
         # A rollback is shown under the ID of the deployment that it undoes.
         deployment = (active.undoes or active.id) if active else None
@@ -273,11 +278,11 @@ class GuardViews(Views):
             stopped=bool(hold or (active and active.undoes)),
             irreversible=(active or service.configuration.deployment).irreversible,
         )
-        if active and (execution := service.executions.latest()) and execution.running:
-            # Include whatever the running execution is waiting for.
-            plan_preview = plan.held_back(
-                plan_preview, service.executions.place(execution.id).document
-            )
+        execution = service.executions.latest() if active else None
+        if execution and execution.running:
+            # Only the execution knows whether it's waiting for a bake, an approval or the like.
+            execution_data = service.executions.place(execution.id).document
+            plan_preview = plan.held_back(plan_preview, execution_data)
         duration_text = ""
         if plan_preview.safe and not active:
             estimate = estimate_for(service)
@@ -294,9 +299,8 @@ class GuardViews(Views):
             phase = "being rolled back" if plan_preview.stopped else "in progress"
             introduction = f"Deployment {deployment} is {phase}."
         rows = with_services(service, state.services, plan.rows_of(plan_preview))
-        return plan.as_text(
-            plan_preview, introduction, rows, width(), duration_text
-        ), plan_preview.safe
+        text = plan.as_text(plan_preview, introduction, rows, width(), duration_text)
+        return text, plan_preview.safe
 
     def _before_installation(self) -> str:
         """Describe how a deployment would run with and without a guard, before one is installed.
@@ -304,7 +308,8 @@ class GuardViews(Views):
         No Lambda function can reach the nodes yet, so this uses only ECS and isn't a real plan.
         With JSON output, which scripts use, a missing guard is therefore an error.
         """
-        settings, reader = self.service.settings, self._reader
+        settings = self.service.settings
+        reader = self._reader
         guarded = plan.guarded_text(
             settings.node_bake_seconds, rolls_back=bool(settings.roll_back_others)
         )
@@ -316,7 +321,8 @@ class GuardViews(Views):
         return self._reader.previous()
 
     def repairs(self, request: Request) -> bool:
-        """Return whether the request is a rollback, or replaces a version that failed late."""
+        """Return whether the request is a rollback, or replaces a version in which a voter failed
+        after its deployment had finished."""
         return self._reader.repairs(request)
 
     def order(self, request: Request) -> Order:
@@ -362,7 +368,8 @@ class GuardViews(Views):
         if not goes_back(request):
             return self.service.settings.ecs_services
         deployments = self._deployments
-        services, requested_revision = deployments.fleet.survey(), str(request.task_definition)
+        services = deployments.fleet.survey()
+        requested_revision = str(request.task_definition)
         revision = (
             self.previous()
             if requested_revision == PREVIOUS
@@ -458,10 +465,8 @@ def _add_blocking_rules(
     The running execution's rules take precedence, then a hold on ``held_services``, and then the
     rule for nodes that are due for maintenance.
     """
-    maintenance, progress = (
-        get_mapping(status, "due"),
-        get_mapping(get_mapping(status, "execution"), MARK),
-    )
+    maintenance = get_mapping(status, "due")
+    progress = get_mapping(get_mapping(status, "execution"), MARK)
     outdated = {task for service in held_services for task in service.outdated}
     rule_by_address = {
         node["address"]: maintenance.get("rule") for node in maintenance.get("nodes", ())

@@ -76,7 +76,8 @@ def how_to_add(extra: str) -> str:
         if os.path.exists(f"{sys.prefix}/{file}")
     )
     url = f"git+{source['url']}@{source['vcs_info']['commit_id']}"
-    return f'run: {next(tool_commands, f"{installer} install")} "quorumshift[{extra}] @ {url}"'
+    install = next(tool_commands, f"{installer} install")
+    return f'run: {install} "quorumshift[{extra}] @ {url}"'
 
 
 CODES = "exit codes: 0 success; 1 the build or a dependency download failed; 2 bad usage."

@@ -60,8 +60,8 @@ def guard_of(
     if has_services(account().client("ecs"), guard):
         raise InvalidRequest(
             f"guard {names.root} already protects {guard.place}, but this configuration file "
-            f"describes {names.cluster}/{','.join(local_configuration.ecs_services)}. Choose a different "
-            "service.name"
+            f"describes {names.cluster}/{','.join(local_configuration.ecs_services)}. Choose a "
+            "different service.name"
         )
     return guard
 

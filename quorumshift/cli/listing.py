@@ -56,7 +56,8 @@ class _GuardReader(Wiring):
             return {"phase": "unlocked"}
         if not (active := deployments.active()):
             return {"phase": "idle"}
-        if (record := deployments.newest()) and record.id == active and not record.is_open:
+        record = deployments.newest()
+        if record and record.id == active and not record.is_open:
             return {"phase": "held"}
         if record and record.paused_by:
             return {"phase": "paused"}
@@ -74,10 +75,10 @@ class _GuardReader(Wiring):
 
     def health(self) -> dict[str, Any]:
         """Return the node counts, and whether there is a quorum (``None`` if that's unknown)."""
-        cluster = (
-            ObserveFunction(self.client("lambda"), self.deployments, self.names).look(None).cluster
-        )
-        evidence, quorum = assess(cluster, self.policy).evidence, None
+        observer = ObserveFunction(self.client("lambda"), self.deployments, self.names)
+        cluster = observer.look(None).cluster
+        evidence = assess(cluster, self.policy).evidence
+        quorum = None
         if find_lost_quorum(cluster) or lacks_quorum(cluster):
             quorum = False
         elif evidence.leader and evidence.tolerance is not None and not cluster.declared:

@@ -214,11 +214,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     top_parser = parser(command)
     options, unknown = top_parser.parse_known_args(argv)
     if unknown:
-        return report_exit(
-            command,
-            _explain_unknown_argument(command, unknown[0], _options(top_parser, command)),
-            ExitCode.USAGE,
-        )
+        message = _explain_unknown_argument(command, unknown[0], _options(top_parser, command))
+        return report_exit(command, message, ExitCode.USAGE)
     return int(options.run(options))
 
 
@@ -249,7 +246,8 @@ def _explain_unknown_command(word: str) -> str:
         return f"a command is required, such as `quorumshift doctor`. {_HELP_HINT}"
     if word.startswith("-"):
         return f"put the command before {word}, as in `quorumshift status {word}`. {_HELP_HINT}"
-    return f"unknown command {word!r}.{_suggest_closest(_EQUIVALENT_COMMANDS.get(word, word), COMMANDS)} {_HELP_HINT}"
+    suggestion = _suggest_closest(_EQUIVALENT_COMMANDS.get(word, word), COMMANDS)
+    return f"unknown command {word!r}.{suggestion} {_HELP_HINT}"
 
 
 def _explain_unknown_argument(command: str, word: str, valid_options: Iterable[str]) -> str:

@@ -68,7 +68,8 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     choice, differences = (
         _resolve_file(service, request, file) if file else _resolve_request(service, request)
     )
-    live, target_revision = choice.live, None if choice.needs_copy else choice.base
+    live = choice.live
+    target_revision = None if choice.needs_copy else choice.base
     hold = views.hold()
     active = None if hold else service.deployments.active()
     replaces_active = bool(active) and request.when_busy == REPLACE
@@ -98,7 +99,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         ]
     elif (hold and not hold.frozen) or (
         firing_alarms and views.repairs(replace(request, as_served=False))
-    ):
+    ):  # this deployment may be the fix for whatever set off the alarms
         notes += [
             f"alarm {alarm.name} is already firing, so it will be ignored"
             for alarm in firing_alarms
@@ -168,7 +169,8 @@ def _warn_of_second_rollback(service: Service, request: Request, choice: Choice)
     if not request.is_rollback:
         return []
     for past in _read_recent_executions(service):
-        revision, past_request = past["revision"] or {}, past["request"]
+        revision = past["revision"] or {}
+        past_request = past["request"]
         if (revision.get("from"), revision.get("to")) != (choice.base, choice.live):
             continue
         deployed_older_revision = revision_number(choice.live) < revision_number(choice.base)
@@ -298,20 +300,22 @@ def _resolve_file(
 
     The file has no revision yet, so the returned ``Choice`` uses the live revision as its base.
     """
-    definitions, images, live = service.definitions, service.images, service.definitions.live()
+    definitions, images = service.definitions, service.images
+    live = definitions.live()
     image, contents = pin_file(service, file, PENDING_IMAGE if request.source else request.image)
     displayed_contents = set_image(contents, find_containers(contents, PENDING_IMAGE), _NOT_BUILT)
     differences = changes(definitions.contents(live), displayed_contents)
-    refusals = tuple(filter(None, [definitions.why_file_self_promoting(contents, file.path)]))
-    revisions, serving_digest = Revisions(definitions, images), definitions.serving_digest(live)
+    refusal = definitions.why_file_self_promoting(contents, file.path)
+    refusals = (refusal,) if refusal else ()
+    revisions = Revisions(definitions, images)
+    serving_digest = definitions.serving_digest(live)
     warnings = (
         *warn_of_unexpanded_variables(contents, file.path),
         *revisions.warn_of_mutable_tags(contents),
     )
     if request.source:
-        return Choice(
-            live, live, "", needs_copy=True, refusals=refusals, warnings=warnings
-        ), differences
+        choice = Choice(live, live, "", needs_copy=True, refusals=refusals, warnings=warnings)
+        return choice, differences
     if request.image:
         warnings += tuple(warn_of_old_sidecars(contents, image, request.image))
     choice = Choice(
@@ -349,21 +353,18 @@ def _note_earlier_rollback(service: Service, image: str) -> list[str]:
     """Return a note if this image's most recent deployment was rolled back."""
     from quorumshift.report.pages import last_rollback
 
-    return list(filter(None, [last_rollback(_read_recent_executions(service), image)]))
+    note = last_rollback(_read_recent_executions(service), image)
+    return [note] if note else []
 
 
 def _read_recent_executions(service: Service) -> Iterator[dict[str, Any]]:
     """Yield the JSON summaries of the recent executions that have ended, newest first."""
     from quorumshift.report.record import record
 
-    ended = (
-        execution
-        for execution in service.executions.newest(_MAX_RECENT_EXECUTIONS)
-        if not execution.running
-    )
     return (
         record(execution, service.executions.place(execution.id), time.time())
-        for execution in ended
+        for execution in service.executions.newest(_MAX_RECENT_EXECUTIONS)
+        if not execution.running
     )
 
 
@@ -377,15 +378,16 @@ def _check_freeze(service: Service, request: Request) -> list[str]:
     """Return a refusal during a freeze, unless the request overrides it or is a rollback."""
     settings = service.configuration.deployment
     why = why_frozen(settings.freezes, settings.freeze_time_zone, time.time())
-    return [f"{why}; to deploy anyway, add --override-freeze WHY"] * bool(
-        why and not (request.override_freeze or request.goes_back)
-    )
+    if not why or request.override_freeze or request.goes_back:
+        return []
+    return [f"{why}; to deploy anyway, add --override-freeze WHY"]
 
 
 def _format_busy_refusal(active: str, execution_suffix: str = "") -> str:
     return (
-        f"deployment {active} is in progress{execution_suffix}. Wait for it to finish (quorumshift watch), "
-        "stop it (quorumshift stop), or replace it (quorumshift deploy --replace)"
+        f"deployment {active} is in progress{execution_suffix}. Wait for it to finish "
+        "(quorumshift watch), stop it (quorumshift stop), or replace it "
+        "(quorumshift deploy --replace)"
     )
 
 
@@ -478,9 +480,8 @@ def without_defaults(
     """
     for key in sorted(request.keys() - ALWAYS_KNOWN - set(keep)):
         without_key = {other: value for other, value in request.items() if other != key}
-        if (key == "overrideFreeze" and not defaults.freezes) or _are_equivalent(
-            request, without_key, defaults
-        ):
+        overrides_nothing = key == "overrideFreeze" and not defaults.freezes
+        if overrides_nothing or _are_equivalent(request, without_key, defaults):
             request = without_key
     return request
 

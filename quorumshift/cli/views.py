@@ -158,9 +158,8 @@ class Views:
         from quorumshift.report.plan import as_json, as_text
 
         plan_preview = _build_plan_preview(options, self.service)
-        return as_json(plan_preview) if options.output == "json" else as_text(
-            plan_preview, width()
-        ), plan_preview.safe
+        text = as_json(plan_preview) if options.output == "json" else as_text(plan_preview, width())
+        return text, plan_preview.safe
 
     def why_refused(self, command: str) -> str:
         """Return why this command isn't allowed for the service, or an empty string if it is."""
@@ -216,11 +215,9 @@ class Views:
         from quorumshift.domain.recovery.repair import recommend_repair
 
         problem, check_error = self.check_traffic(observation)
-        refusals, notes, warnings = (
-            list(forecast.refusals),
-            list(forecast.waits),
-            list(forecast.warnings),
-        )
+        refusals = list(forecast.refusals)
+        notes = list(forecast.waits)
+        warnings = list(forecast.warnings)
         if problem:
             warnings.append(f"{problem.cause}. Before you deploy, {problem.fix}")
         if check_error:
@@ -293,7 +290,7 @@ def _build_plan_preview(options: argparse.Namespace, service: Service) -> PlanPr
 
 
 def _list_planned_changes(plan_preview: PlanPreview, service: Service) -> tuple[Change, ...]:
-    """List the changes that the next deployment would make, for the output of ``plan``."""
+    """List the mutating AWS and Raft calls that the next deployment would make."""
     from quorumshift.report.forecast import changes
 
     configuration = service.configuration

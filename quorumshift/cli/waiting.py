@@ -193,9 +193,8 @@ def _find_failure(record: Document) -> Outcome | None:
         return Outcome(ExitCode.ROLLED_BACK, record)
     if ending in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
         return None
-    gave_way = ending is ExecutionResult.REFUSED or get_mapping(record, "nodeByNode").get(
-        "superseded"
-    )
+    was_superseded = get_mapping(record, "nodeByNode").get("superseded")
+    gave_way = ending is ExecutionResult.REFUSED or was_superseded
     if gave_way and record["execution"].startswith(f"{DUE}-"):
         return None  # the guard's own node maintenance says nothing about the tool's version
     return Outcome(code_of(ending), record)

@@ -18,7 +18,9 @@ class PackageBucket:
     """Manages the bucket. Anyone could claim its name, so each call states the expected owner."""
 
     def __init__(self, account: Account, service: str, environment: Environment) -> None:
-        self._s3, self._region, owner = account.client("s3"), account.region, account.id
+        self._s3 = account.client("s3")
+        self._region = account.region
+        owner = account.id
         self.name = f"{service}-guard-{owner}-{self._region}"
         self._bucket_and_owner = {"Bucket": self.name, "ExpectedBucketOwner": owner}
         self._tags = [{"Key": key, "Value": value} for key, value in environment.tags.items()]
@@ -52,9 +54,9 @@ class PackageBucket:
         """
         if (existing_keys := self.keys()) is None:
             location = {"CreateBucketConfiguration": {"LocationConstraint": self._region}}
-            self._s3.create_bucket(
-                Bucket=self.name, **(location if self._region != "us-east-1" else {})
-            )
+            if self._region == "us-east-1":  # S3 rejects its default region as a constraint
+                location = {}
+            self._s3.create_bucket(Bucket=self.name, **location)
         if self._tags and existing_keys is None:
             self._s3.put_bucket_tagging(Tagging={"TagSet": self._tags}, **self._bucket_and_owner)
         for key in objects.keys() - (existing_keys or set()):

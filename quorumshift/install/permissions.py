@@ -22,7 +22,8 @@ def denied_actions(iam: Any, caller: str, policies: Policies) -> list[str]:
     """
     with contextlib.suppress(ClientError, Transient):
         role = policies.configuration.environment.cloudformation_role
-        principal, region = role or _resolve_principal(iam, caller), policies.prefix.split(":")[3]
+        principal = role or _resolve_principal(iam, caller)
+        region = policies.prefix.split(":")[3]
         return [
             creation.first
             for creation in policies.creations()

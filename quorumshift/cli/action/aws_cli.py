@@ -20,7 +20,7 @@ T = TypeVar("T")
 PATIENCE = 12
 """How many calls in a row may fail, after the AWS CLI's own retries."""
 _AWS_ERROR_CODE = re.compile(r"An error occurred \((\w+)\)")
-_REQUIRED_RESPONSE_KEYS = {
+_REQUIRED_KEYS = {
     "start-execution": ("executionArn",),
     "describe-execution": ("executionArn", "name", "status", "startDate", "input"),
     "get-execution-history": ("events",),
@@ -28,6 +28,7 @@ _REQUIRED_RESPONSE_KEYS = {
     "invoke": ("StatusCode",),
     "register-task-definition": ("taskDefinition",),
 }
+"""The keys that a valid response to each operation has."""
 _LOCAL_CLI_ERROR = re.compile(r"credentials|region|profile|usage:", re.IGNORECASE)
 """The AWS CLI's own errors, raised before it calls AWS. In version 1 their exit status is the same
 as that of a lost response."""
@@ -152,16 +153,16 @@ def _parse_response(operation: str, text: str) -> dict[str, Any]:
         response = json.loads(text or "null")
     except ValueError:
         response = None
-    if not isinstance(response, dict) or not response.keys() >= set(
-        _REQUIRED_RESPONSE_KEYS[operation]
+    if not isinstance(response, dict) or any(
+        key not in response for key in _REQUIRED_KEYS[operation]
     ):
         output_description = (
             f"printed {' '.join(text.split())[:80]!r}" if text.strip() else "printed nothing"
         )
         raise CallFailed(
             "",
-            f"the AWS CLI reported success for {operation} but {output_description}, which is not a valid AWS "
-            "response. Check the runner's proxy and endpoint settings",
+            f"the AWS CLI reported success for {operation} but {output_description}, which is "
+            "not a valid AWS response. Check the runner's proxy and endpoint settings",
             passing=True,
         )
     return response

@@ -66,7 +66,8 @@ def read_safeguards(inputs: Asked) -> FileSafeguards | None:
     """
     if not inputs.config and not Path(_DEFAULT_FILE).exists():
         return None
-    path, request = inputs.config or _DEFAULT_FILE, json.loads(inputs.input)
+    path = inputs.config or _DEFAULT_FILE
+    request = json.loads(inputs.input)
     try:
         configuration = load_for_comparison(Path(path))
         safeguards = safeguards_of_configuration(configuration).without_overrides(request)

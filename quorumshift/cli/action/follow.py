@@ -82,9 +82,8 @@ class ExecutionFollower:
         if attempt == current_attempt > 1:
             self._log.say("The previous attempt created no deployment, so this re-run tries again.")
         if definition := self._inputs.definition:
-            self._inputs = self._inputs.naming(
-                self._find_registered_revision(attempt) or register(definition)
-            )
+            revision = self._find_registered_revision(attempt) or register(definition)
+            self._inputs = self._inputs.naming(revision)
         try:
             self._call_with_retries(
                 "start-execution",  # idempotent for the same name and input
@@ -101,8 +100,8 @@ class ExecutionFollower:
             if existing["input"] != self._inputs.input:
                 raise BadInput(
                     f"this job already started execution {self._inputs.name} with different input: "
-                    f"{existing['input']}. A job can deploy only once, so move this step to another "
-                    "job"
+                    f"{existing['input']}. A job can deploy only once, so move this step to "
+                    "another job"
                 ) from None
             self._log.say(f"{_REATTACHED_MESSAGE}, whose status is {existing['status']}.")
         self._set_output("execution-arn", self._inputs.execution)
@@ -188,7 +187,8 @@ class ExecutionFollower:
         else:
             self._log.error(titled(execution_record), execution_record["cause"])
             commit = self._environment.get("GITHUB_SHA", "")
-            request, cause = json.loads(self._inputs.input), str(execution_record["cause"])
+            request = json.loads(self._inputs.input)
+            cause = str(execution_record["cause"])
             if advice := explain_old_stacks(cause) or explain_refusal(request, cause, commit):
                 self._log.error("quorumshift", advice)
             self._log.say(retry_advice)
@@ -245,8 +245,8 @@ class ExecutionFollower:
             if has_started
             else "If the execution started, it is still running"
         )
-        stop_command = f"quorumshift stop {self._inputs.name}"
-        return f"{status}. To stop it and {view_of(self._timeline.document).stop_does}, run: {stop_command}"
+        effect = view_of(self._timeline.document).stop_does
+        return f"{status}. To stop it and {effect}, run: quorumshift stop {self._inputs.name}"
 
     def _write_summary(self, footer: str) -> None:
         """Write the job summary, which is only ``footer`` if the execution was never read."""
