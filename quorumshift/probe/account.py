@@ -1,4 +1,12 @@
-"""Probes undocumented AWS behaviour in an account, using a throwaway sandbox service."""
+"""Probes undocumented blue/green behaviour in an AWS account, using a throwaway sandbox service.
+
+Each ``_probe_*`` method runs one experiment. It returns one of the answers listed in
+``questions.py``, or an empty string if the result is inconclusive.
+
+The sandbox has one task and a lifecycle hook. The hook stays pending at the stages passed to
+``deploy`` until ``release_hook`` lets it succeed. In a deployment's ``state``, *old* tasks predate
+the deployment, and *new* tasks were started after it began.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +44,7 @@ HELD_SECONDS = 90.0
 ALARM_SECONDS = 180.0
 """How long to wait for ECS to react to an alarm, which it polls only periodically."""
 BACK_SECONDS = 600.0
-"""How long a rollback that no hook holds may take to try to stop the new tasks, in any stage."""
+"""How long a rollback may take to try to stop the new tasks, in any stage, if no hook delays it."""
 RELEASED_SECONDS = 300.0
 """How long a task may take to stop once its protection is removed."""
 BAKED_SECONDS = 30.0
@@ -50,7 +58,11 @@ LONGEST_SECONDS = 1200.0
 
 
 class AccountProbes:
-    """Runs the probes, each of which leaves the sandbox idle. ``tell`` receives each change."""
+    """Runs the probes, each of which leaves the sandbox idle.
+
+    ``report_progress`` receives each new line of evidence, prefixed with the elapsed time if
+    ``timestamps`` is set.
+    """
 
     def __init__(
         self,
@@ -63,16 +75,18 @@ class AccountProbes:
         self._timestamps = timestamps
         self._sandbox = sandbox
         self._clock = clock
-        self._tell = tell
-        self._began = 0.0
+        self._report_progress = tell
+        self._started_at = 0.0
         self._evidence: list[Evidence] = []
-        self._looks: list[float] = []
+        self._poll_times: list[float] = []
         """When each poll of a deployment finished."""
 
     def ask(self, name: str) -> Finding:
-        """Run one probe of :data:`QUESTIONS`. Raises ``ObservationFailed`` if the deployment does
-        not reach the state to be tested."""
-        self._began, self._evidence, self._looks = self._clock.now(), [], []
+        """Run the named probe from :data:`QUESTIONS`, and return its answer with the evidence.
+
+        Raises ``ObservationFailed`` if the deployment doesn't reach the state to be tested.
+        """
+        self._started_at, self._evidence, self._poll_times = self._clock.now(), [], []
         answer = self._probes()[name]()
         return Finding(name, answer, QUESTIONS[name].means(answer), tuple(self._evidence))
 
@@ -92,182 +106,226 @@ class AccountProbes:
         }
 
     def _codedeploy_protects(self) -> str:
+        """Test whether a protected new task keeps running when CodeDeploy rolls back."""
         deployment = self._sandbox.deploy()
-        seen = self._follow(
-            deployment, lambda seen: seen.turned or seen.over or seen.stage == BAKE_TIME
+        state = self._follow(
+            deployment, lambda state: state.turned or state.over or state.stage == BAKE_TIME
         )
-        if seen.turned or seen.over:
-            raise ObservationFailed(f"the deployment finished before the probe could run: {seen}")
+        if state.turned or state.over:
+            raise ObservationFailed(f"the deployment finished before the probe could run: {state}")
         self._sandbox.protect(on=True, new=True)
         self._sandbox.stop(deployment)
         self._note("all traffic has shifted; protected the new task and stopped the deployment")
-        self._follow(deployment, lambda seen: _gone(seen) or not seen.share)
-        held = self._watch(deployment, lambda seen: not seen.new, BACK_SECONDS)
+        self._follow(deployment, lambda state: _ended_or_lost_new_tasks(state) or not state.share)
+        while_protected = self._watch(deployment, lambda state: not state.new, BACK_SECONDS)
         self._sandbox.protect(on=False, new=True)
         self._note("removed protection from the new task")
-        released = self._watch(deployment, lambda seen: not seen.new, RELEASED_SECONDS)
-        self._follow(deployment, lambda seen: seen.over)
-        # A task that stays without protection too says nothing about protection.
-        return "" if released.new else str(bool(held.new)).lower()
+        after_release = self._watch(deployment, lambda state: not state.new, RELEASED_SECONDS)
+        self._follow(deployment, lambda state: state.over)
+        # If the task also survives without protection, something else kept it running.
+        return "" if after_release.new else str(bool(while_protected.new)).lower()
 
     def _guards(self) -> str:
+        """Test whether a rollback calls the TEST_TRAFFIC_SHIFT hook, and keeps the new task running
+        while that hook is pending."""
         deployment = self._at_handover(back=GUARD)
         self._sandbox.stop(deployment)
         self._note("stopped the deployment")
-        seen = self._follow(deployment, lambda seen: _gone(seen) or self._sandbox.asked(GUARD))
-        if not _gone(seen):
+        state = self._follow(
+            deployment, lambda state: _ended_or_lost_new_tasks(state) or self._sandbox.asked(GUARD)
+        )
+        if not _ended_or_lost_new_tasks(state):
             self._note("ECS called the TEST_TRAFFIC_SHIFT hook, which is pending")
-            seen = self._watch(deployment, _gone, HELD_SECONDS)
+            state = self._watch(deployment, _ended_or_lost_new_tasks, HELD_SECONDS)
         self._sandbox.release()
-        ended = self._follow(deployment, lambda seen: seen.over)
-        return str(not _gone(seen)).lower() if ended.status == ROLLED_BACK else ""
+        final_state = self._follow(deployment, lambda state: state.over)
+        return (
+            str(not _ended_or_lost_new_tasks(state)).lower()
+            if final_state.status == ROLLED_BACK
+            else ""
+        )
 
     def _protects(self) -> str:
+        """Test whether a protected new task keeps running when ECS rolls back."""
         deployment = self._at_handover()
         self._sandbox.protect(on=True, new=True)
         self._sandbox.stop(deployment)
         self._sandbox.release()
         self._note("protected the new task, stopped the deployment and let the hook succeed")
-        self._watch(deployment, lambda seen: _gone(seen) or seen.stage == "CLEAN_UP", BACK_SECONDS)
-        seen = self._watch(deployment, lambda seen: not seen.new, HELD_SECONDS)
+        self._watch(
+            deployment,
+            lambda state: _ended_or_lost_new_tasks(state) or state.stage == "CLEAN_UP",
+            BACK_SECONDS,
+        )
+        state = self._watch(deployment, lambda state: not state.new, HELD_SECONDS)
         self._sandbox.protect(on=False, new=True)
         self._note("removed protection from the new task")
-        ended = self._follow(deployment, lambda seen: seen.over)
-        if ended.status != ROLLED_BACK or (seen.new and seen.share):
-            return ""  # the task may have stayed because the rollback did not get to it
-        # The next probe would take a task that is left over for one of its own.
-        self._watch(deployment, lambda seen: not seen.new, HELD_SECONDS)
-        return str(bool(seen.new)).lower()
+        final_state = self._follow(deployment, lambda state: state.over)
+        if final_state.status != ROLLED_BACK or (state.new and state.share):
+            return ""  # the task may have survived only because the rollback never reached it
+        # Wait for the task to stop, or the next probe would mistake it for its own.
+        self._watch(deployment, lambda state: not state.new, HELD_SECONDS)
+        return str(bool(state.new)).lower()
 
     def _protected(self) -> str:
+        """Test what a deployment does with a protected old task after the traffic shift: stop it
+        (``end``), finish with it still running (``leave``), or ``wait`` for it."""
         self._sandbox.protect(on=True)
         self._note("protected the old task and started a deployment")
         deployment = self._sandbox.deploy()
-        self._follow(deployment, lambda seen: seen.over or seen.stage == "CLEAN_UP" or not seen.old)
-        seen = self._watch(deployment, lambda seen: seen.over or not seen.old, HELD_SECONDS)
+        self._follow(
+            deployment, lambda state: state.over or state.stage == "CLEAN_UP" or not state.old
+        )
+        state = self._watch(deployment, lambda state: state.over or not state.old, HELD_SECONDS)
         self._sandbox.protect(on=False)
         self._note("removed protection from the old task")
-        ended = self._follow(deployment, lambda seen: seen.over)
-        if ended.status != SUCCESSFUL:
+        final_state = self._follow(deployment, lambda state: state.over)
+        if final_state.status != SUCCESSFUL:
             return ""
-        if not seen.old:
+        if not state.old:
             return "end"
-        # The next probe would take a task that is left over for one of its own.
-        self._watch(deployment, lambda seen: not seen.old, HELD_SECONDS)
-        return "leave" if seen.over else "wait"
+        # Wait for the task to stop, or the next probe would mistake it for its own.
+        self._watch(deployment, lambda state: not state.old, HELD_SECONDS)
+        return "leave" if state.over else "wait"
 
     def _rollback(self) -> str:
+        """Find the order in which a rollback calls the hook, shifts the traffic back and stops the
+        new task, by checking how far it gets while the hook is pending."""
         deployment = self._at_handover()
         self._sandbox.stop(deployment)
         self._note("stopped the deployment")
-        seen = self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(BACK))
-        if not seen.over:
+        state = self._follow(deployment, lambda state: state.over or self._sandbox.asked(BACK))
+        if not state.over:
             self._note("ECS called the hook during the rollback, and the hook is pending")
-            seen = self._watch(deployment, lambda seen: seen.over or not seen.new, HELD_SECONDS)
+            state = self._watch(deployment, lambda state: state.over or not state.new, HELD_SECONDS)
         self._sandbox.release()
-        self._follow(deployment, lambda seen: seen.over)
-        return "" if seen.over else order_of_rollback(seen)
+        self._follow(deployment, lambda state: state.over)
+        return "" if state.over else order_of_rollback(state)
 
     def _alarms(self) -> str:
+        """Fire the alarm while the hook is pending, and test whether ECS waits for the hook
+        (``true``) or rolls back immediately (``false``)."""
         self._measure(bad=False)
         deployment = self._at_handover(bake_minutes=BAKE_MINUTES, alarmed=True)
         self._measure(bad=True)
-        seen = self._watch(deployment, lambda seen: seen.turned or seen.over, ALARM_SECONDS)
-        answer = "false" if seen.turned else ""
+        state = self._watch(deployment, lambda state: state.turned or state.over, ALARM_SECONDS)
+        answer = "false" if state.turned else ""
         self._sandbox.release()
         self._note("letting the hook succeed")
         if not answer:
-            seen = self._watch(deployment, lambda seen: seen.turned or seen.over, ALARM_SECONDS)
-            answer = "true" if seen.turned else ""
-        if not (seen.turned or seen.over):
+            state = self._watch(deployment, lambda state: state.turned or state.over, ALARM_SECONDS)
+            answer = "true" if state.turned else ""
+        if not (state.turned or state.over):
             self._sandbox.stop(deployment)
-        self._follow(deployment, lambda seen: seen.over)
+        self._follow(deployment, lambda state: state.over)
         return answer
 
     def _bake(self) -> str:
+        """Test whether a deployment with an alarm waits in the BAKE_TIME stage even though its bake
+        time is 0 minutes."""
         self._measure(bad=False)
         deployment = self._sandbox.deploy(alarmed=True)
-        self._follow(deployment, lambda seen: seen.over or seen.stage in ("BAKE_TIME", "CLEAN_UP"))
-        seen = self._watch(
-            deployment, lambda seen: seen.over or seen.stage != "BAKE_TIME", BAKED_SECONDS
+        self._follow(
+            deployment, lambda state: state.over or state.stage in ("BAKE_TIME", "CLEAN_UP")
         )
-        answer = "" if seen.turned else str(seen.stage == "BAKE_TIME").lower()
-        unseen = max(later - earlier for earlier, later in pairwise(self._looks))
-        if answer == "false" and unseen > BAKED_SECONDS:
+        state = self._watch(
+            deployment, lambda state: state.over or state.stage != "BAKE_TIME", BAKED_SECONDS
+        )
+        answer = "" if state.turned else str(state.stage == "BAKE_TIME").lower()
+        longest_poll_gap = max(later - earlier for earlier, later in pairwise(self._poll_times))
+        if answer == "false" and longest_poll_gap > BAKED_SECONDS:
             self._note(
-                f"{unseen:.0f} s passed between two polls, so the probe may have missed the "
+                f"{longest_poll_gap:.0f} s passed between two polls, so the probe may have missed the "
                 "BAKE_TIME stage"
             )
             answer = ""
-        if seen.stage == "BAKE_TIME":
+        if state.stage == "BAKE_TIME":
             self._sandbox.stop(deployment)
             self._note("stopped the deployment")
-        self._follow(deployment, lambda seen: seen.over)
+        self._follow(deployment, lambda state: state.over)
         return answer
 
     def _survivor(self) -> str:
-        before = self._sandbox.tasks()
+        """Start a second deployment after the first has shifted all traffic, and test which tasks
+        ECS keeps: the first deployment's (``serving``) or the original ones (``completed``)."""
+        original_tasks = self._sandbox.tasks()
         self._at_handover()
-        first = self._sandbox.tasks() - before
-        second = self._sandbox.deploy(HANDOVER)
+        first_deployment_tasks = self._sandbox.tasks() - original_tasks
+        second_deployment = self._sandbox.deploy(HANDOVER)
         self._note("started a second deployment")
-        self._follow(second, lambda seen: seen.over or self._sandbox.asked(HANDOVER))
-        left = self._sandbox.tasks()
-        found = {"serving": len(left & first), "completed": len(left & before)}
+        self._follow(second_deployment, lambda state: state.over or self._sandbox.asked(HANDOVER))
+        survivors = self._sandbox.tasks()
+        survivor_counts = {
+            "serving": len(survivors & first_deployment_tasks),
+            "completed": len(survivors & original_tasks),
+        }
         self._note(
-            f"tasks from the first deployment: {found['serving']}; original tasks: "
-            f"{found['completed']}"
+            f"tasks from the first deployment: {survivor_counts['serving']}; original tasks: "
+            f"{survivor_counts['completed']}"
         )
         self._sandbox.release()
-        self._follow(second, lambda seen: seen.over)
-        kept = [answer for answer, tasks in found.items() if tasks]
-        return kept[0] if len(kept) == 1 else ""
+        self._follow(second_deployment, lambda state: state.over)
+        answers = [answer for answer, count in survivor_counts.items() if count]
+        return answers[0] if len(answers) == 1 else ""
 
     def _late_stop(self) -> str:
+        """Test whether ECS accepts a request to stop a deployment in the CLEAN_UP stage.
+
+        The old task is protected to keep the deployment in that stage.
+        """
         self._sandbox.protect(on=True)
         deployment = self._sandbox.deploy()
-        seen = self._follow(deployment, lambda seen: seen.over or seen.stage == "CLEAN_UP")
+        state = self._follow(deployment, lambda state: state.over or state.stage == "CLEAN_UP")
         answer = ""
-        if not seen.over:
+        if not state.over:
             stopped = self._sandbox.stop(deployment)
             self._note(
                 f"ECS {'accepted' if stopped else 'rejected'} the request to stop the deployment"
             )
             answer = str(stopped).lower()
         self._sandbox.protect(on=False)
-        self._follow(deployment, lambda seen: seen.over)
+        self._follow(deployment, lambda state: state.over)
         return answer
 
     def _details(self) -> str:
-        shown = self._sandbox.shows_details()
-        self._note(f"ECS {'returned' if shown else 'did not return'} the hookDetails")
-        return str(shown).lower()
+        """Test whether ECS returns ``hookDetails`` when it describes a service and its
+        deployment."""
+        has_details = self._sandbox.shows_details()
+        self._note(f"ECS {'returned' if has_details else 'did not return'} the hookDetails")
+        return str(has_details).lower()
 
     def _order(self) -> str:
+        """Test whether the new task gets no traffic while the traffic shift's hook is pending."""
         deployment = self._sandbox.deploy(SHIFT)
-        self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(SHIFT))
-        seen = self._watch(deployment, lambda seen: seen.over or bool(seen.share), SHIFT_SECONDS)
+        self._follow(deployment, lambda state: state.over or self._sandbox.asked(SHIFT))
+        state = self._watch(
+            deployment, lambda state: state.over or bool(state.share), SHIFT_SECONDS
+        )
         self._sandbox.release()
         self._note("letting the hook succeed")
-        self._follow(deployment, lambda seen: seen.over)
-        return "" if seen.over or seen.turned else str(not seen.share).lower()
+        self._follow(deployment, lambda state: state.over)
+        return "" if state.over or state.turned else str(not state.share).lower()
 
     def _at_handover(
         self, *, bake_minutes: int = 0, alarmed: bool = False, back: str = BACK
     ) -> str:
-        """Start a deployment, and wait until all traffic has moved and the hook holds it. ``back``:
-        the stage at which the hook would hold a rollback."""
+        """Start a deployment, wait until all traffic has shifted and the hook is pending, and
+        return the deployment's ARN.
+
+        ``alarmed`` enables the deployment alarm. If the deployment is rolled back, the hook also
+        stays pending at ``rollback_stage``.
+        """
         deployment = self._sandbox.deploy(
             HANDOVER, back, bake_minutes=bake_minutes, alarmed=alarmed
         )
-        seen = self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(HANDOVER))
-        if seen.over:
-            raise ObservationFailed(f"the deployment finished before the probe could run: {seen}")
+        state = self._follow(deployment, lambda state: state.over or self._sandbox.asked(HANDOVER))
+        if state.over:
+            raise ObservationFailed(f"the deployment finished before the probe could run: {state}")
         self._note("all traffic has shifted, and the hook is pending")
         return deployment
 
     def _measure(self, *, bad: bool) -> None:
-        """Publish good or ``bad`` metric values until the alarm's state matches them."""
+        """Publish metric values until the alarm is in the requested state."""
         deadline = self._clock.now() + LONGEST_SECONDS
         while not self._sandbox.measure(bad=bad):
             if self._clock.now() > deadline:
@@ -275,32 +333,33 @@ class AccountProbes:
             self._clock.sleep(PAUSE_SECONDS)
         self._note(f"the alarm is {'firing' if bad else 'not firing'}")
 
-    def _follow(self, deployment: str, holds: Callable[[Seen], bool]) -> Seen:
-        """Poll the deployment until ``holds`` is true. Raises ``ObservationFailed`` on timeout."""
-        seen = self._watch(deployment, holds, LONGEST_SECONDS)
-        if not holds(seen):
-            raise ObservationFailed(f"timed out waiting for the deployment: {seen}")
-        return seen
+    def _follow(self, deployment: str, condition: Callable[[Seen], bool]) -> Seen:
+        """Poll the deployment until ``condition`` is true, and return its state. Raises
+        ``ObservationFailed`` on timeout."""
+        state = self._watch(deployment, condition, LONGEST_SECONDS)
+        if not condition(state):
+            raise ObservationFailed(f"timed out waiting for the deployment: {state}")
+        return state
 
-    def _watch(self, deployment: str, holds: Callable[[Seen], bool], seconds: float) -> Seen:
-        """Poll until ``holds`` is true or ``seconds`` have passed; return the last observation."""
+    def _watch(self, deployment: str, condition: Callable[[Seen], bool], seconds: float) -> Seen:
+        """Poll until ``condition`` is true or ``seconds`` have passed, and return the last
+        state."""
         deadline = self._clock.now() + seconds
         while True:
-            seen = self._sandbox.look(deployment)
-            self._looks.append(self._clock.now())
-            self._note(str(seen))
-            if holds(seen) or self._clock.now() > deadline:
-                return seen
+            state = self._sandbox.look(deployment)
+            self._poll_times.append(self._clock.now())
+            self._note(str(state))
+            if condition(state) or self._clock.now() > deadline:
+                return state
             self._clock.sleep(PAUSE_SECONDS)
 
     def _note(self, text: str) -> None:
         """Record and report a line of evidence, unless it repeats the previous line."""
         if not self._evidence or self._evidence[-1].text != text:
-            seconds = round(self._clock.now() - self._began, 1)
+            seconds = round(self._clock.now() - self._started_at, 1)
             self._evidence.append(Evidence(seconds, text))
-            self._tell(f"{seconds:>6.0f} s  {text}" if self._timestamps else text)
+            self._report_progress(f"{seconds:>6.0f} s  {text}" if self._timestamps else text)
 
 
-def _gone(seen: Seen) -> bool:
-    """Whether the deployment has ended or its new tasks have been stopped."""
-    return seen.over or not seen.new
+def _ended_or_lost_new_tasks(state: Seen) -> bool:
+    return state.over or not state.new

@@ -1,4 +1,7 @@
-"""Reads the nodes that ``quorumshift raft check`` is given."""
+"""Parses the node URLs that the user passes to ``quorumshift raft check``.
+
+The optional *spare* node isn't a member yet. The check uses it to test membership changes.
+"""
 
 from __future__ import annotations
 
@@ -12,20 +15,20 @@ from quorumshift.adapters.connection import LOCALHOST, url_host
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.statuses import ip_address
 
-_PORTS = {"http": 80, "https": 443}
+_DEFAULT_PORTS = {"http": 80, "https": 443}
 
 
 @dataclass(frozen=True, slots=True)
 class Nodes:
-    """The nodes, as the adapters take them.
+    """The nodes' connection details, in the form that the server adapters need.
 
-    ``addresses``: of the members. One has its own port if that is not ``port``, or if it shares its
-    address with another node.
-    ``spare``: the same for the spare node; empty: there is none.
-    ``spare_host``: ``localhost``, if the spare node was given so; otherwise empty.
-    ``port``: of the nodes without one of their own.
-    ``secure``: whether they speak TLS.
-    ``name``: what their certificates must name; empty: the address.
+    ``addresses``: the members' IP addresses. An address includes a port if that differs from
+    ``port``, or if several nodes share the IP address.
+    ``spare``: the spare node's address in the same form, or empty if there is no spare node.
+    ``spare_host``: ``localhost`` if the spare node's URL uses that name, and otherwise empty.
+    ``port``: the port for addresses that don't include one.
+    ``secure``: whether the nodes use TLS.
+    ``name``: the host name to expect in their certificates, or empty to expect the IP address.
     """
 
     addresses: tuple[str, ...]
@@ -39,49 +42,53 @@ class Nodes:
 def read_nodes(urls: Sequence[str], spare: str) -> Nodes:
     """Parse the nodes' URLs. The spare node defaults to the first node's scheme and port. Raises
     ``InvalidRequest``."""
-    given = [_url(text, "http") for text in urls]
-    places = [(_host(url), url.port or _PORTS[url.scheme]) for url in given]
-    scheme, port = given[0].scheme, places[0][1]
+    parsed_urls = [_parse_url(text, "http") for text in urls]
+    endpoints = [
+        (_parse_ip_address(url), url.port or _DEFAULT_PORTS[url.scheme]) for url in parsed_urls
+    ]
+    scheme, port = parsed_urls[0].scheme, endpoints[0][1]
     if spare:
-        given.append(_url(url_host(spare) if ip_address(spare) else spare, scheme))
-        # An admission names only an address, so the common port is the spare node's.
-        port = given[-1].port or port
-        places.append((_host(given[-1]), port))
-    if any(url.scheme != scheme for url in given):
+        parsed_urls.append(_parse_url(url_host(spare) if ip_address(spare) else spare, scheme))
+        # A member is added by its address alone, so the default port must be the spare node's.
+        port = parsed_urls[-1].port or port
+        endpoints.append((_parse_ip_address(parsed_urls[-1]), port))
+    if any(url.scheme != scheme for url in parsed_urls):
         raise InvalidRequest("all node URLs must use the same scheme (http or https)")
-    at_host = Counter(host for host, _ in set(places))
+    nodes_per_host = Counter(host for host, _ in set(endpoints))
     addresses = [
-        host if (at_host[host], own) == (1, port) else f"{url_host(host)}:{own}"
-        for host, own in places
+        host if (nodes_per_host[host], node_port) == (1, port) else f"{url_host(host)}:{node_port}"
+        for host, node_port in endpoints
     ]
     return Nodes(
         addresses=tuple(addresses[: len(urls)]),
         spare=addresses[-1] if spare else "",
-        spare_host=_local_name(given[len(urls) :]),
+        spare_host=_find_localhost_name(parsed_urls[len(urls) :]),
         port=port,
         secure=scheme == "https",
-        name=_local_name(given[: len(urls)]),
+        name=_find_localhost_name(parsed_urls[: len(urls)]),
     )
 
 
-def _local_name(urls: Sequence[SplitResult]) -> str:
+def _find_localhost_name(urls: Sequence[SplitResult]) -> str:
+    """Return ``localhost`` if there are URLs and all use that name, or else an empty string."""
     return "localhost" if {url.hostname for url in urls} == {"localhost"} else ""
 
 
-def _url(text: str, scheme: str) -> SplitResult:
+def _parse_url(text: str, default_scheme: str) -> SplitResult:
+    """Parse an HTTP or HTTPS URL that has no credentials or path. Raises ``InvalidRequest``."""
     if "@" in text:
         raise InvalidRequest(
             "node URLs can't contain credentials; pass the user and password with --secret-file"
         )
     with contextlib.suppress(ValueError):
-        url = urlsplit(text if "//" in text else f"{scheme}://{text}")
-        if url.scheme in _PORTS and url.port != 0 and not url.path.strip("/"):
+        url = urlsplit(text if "//" in text else f"{default_scheme}://{text}")
+        if url.scheme in _DEFAULT_PORTS and url.port != 0 and not url.path.strip("/"):
             return url
     raise InvalidRequest(f"{text!r} is not a valid node URL, such as http://10.0.0.1:8081")
 
 
-def _host(url: SplitResult) -> str:
-    """The IP address in its short form, as nodes list it."""
+def _parse_ip_address(url: SplitResult) -> str:
+    """Return the URL's IP address in its short form, which is how member lists show it."""
     host = LOCALHOST if url.hostname == "localhost" else ip_address(url.hostname or "")
     if host is None:
         raise InvalidRequest(

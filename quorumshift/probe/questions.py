@@ -1,7 +1,8 @@
 """Behaviours of ECS and CodeDeploy that AWS documents ambiguously or not at all, and that
 ``quorumshift probe`` tests in an account.
 
-Their names are those of the embedded AWS's settings (``rehearse --uncertain NAME=VALUE``).
+Each question has the same name as the setting that controls that behaviour in the simulated AWS
+account (``rehearse --uncertain NAME=VALUE``).
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from dataclasses import dataclass
 class Meaning:
     """One possible result of a probe.
 
-    ``value``: its name.
-    ``means``: what follows from it for the votes.
+    ``value``: the answer's name.
+    ``means``: what this answer means for the cluster.
     """
 
     value: str
@@ -23,12 +24,12 @@ class Meaning:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """One behaviour that is not documented.
+    """An undocumented AWS behaviour that a probe can test.
 
-    ``name``: what ``quorumshift probe`` takes.
-    ``asks``: the question.
+    ``name``: the argument to pass to ``quorumshift probe``.
+    ``asks``: the text of the question.
     ``matters``: why the answer matters.
-    ``answers``: all that we can think of, the expected one first.
+    ``answers``: the possible answers, with the expected one first.
     """
 
     name: str
@@ -37,11 +38,11 @@ class Question:
     answers: tuple[Meaning, ...]
 
     def means(self, value: str) -> str:
-        """Return what a result means for the votes; empty if the probe had none."""
-        return next((one.means for one in self.answers if one.value == value), "")
+        """Return what an answer means for the cluster, or an empty string if it isn't listed."""
+        return next((answer.means for answer in self.answers if answer.value == value), "")
 
 
-_UNSAFE = (
+_UNSAFE_ENGINE_ADVICE = (
     'don\'t use engine = "ecs" in production. Any rollback after votes have moved, including one '
     "that an alarm triggers, could lose the quorum, and no setting prevents that (see "
     "docs/blue-green/engines.md#when-a-rollback-can-lose-the-quorum)."
@@ -78,7 +79,7 @@ PROTECTED = Question(
             "end",
             "ECS ignores the locks. This is safe on its own, because the votes move before the "
             "old tasks stop. Run `quorumshift probe rollback` next. If the result is "
-            f"move-end-ask, {_UNSAFE}",
+            f"move-end-ask, {_UNSAFE_ENGINE_ADVICE}",
         ),
     ),
 )
@@ -101,7 +102,7 @@ ROLLBACK = Question(
         Meaning(
             "move-end-ask",
             "ECS calls the hook too late, so only locks keep the new voters running. Run "
-            f"`quorumshift probe protected` next. If the result is end, {_UNSAFE}",
+            f"`quorumshift probe protected` next. If the result is end, {_UNSAFE_ENGINE_ADVICE}",
         ),
     ),
 )
@@ -118,7 +119,7 @@ GUARDS = Question(
         Meaning(
             "false",
             "Only locks keep the new voters running. Run `quorumshift probe "
-            f"protects_in_rollback` next. If the result is false, {_UNSAFE}",
+            f"protects_in_rollback` next. If the result is false, {_UNSAFE_ENGINE_ADVICE}",
         ),
     ),
 )
@@ -132,7 +133,7 @@ PROTECTS = Question(
         Meaning(
             "false",
             "Only quorumshift's hook keeps the new voters running. Run `quorumshift probe "
-            f"guards_rollback` next. If the result is false, {_UNSAFE}",
+            f"guards_rollback` next. If the result is false, {_UNSAFE_ENGINE_ADVICE}",
         ),
     ),
 )
@@ -325,8 +326,8 @@ PROTECTS_DRAINING = Question(
     ),
 )
 ROLLING = {
-    each.name: each
-    for each in (
+    question.name: question
+    for question in (
         SUPERSEDED,
         PROTECTS_OUTDATED,
         STOPS_RELEASED,
@@ -338,8 +339,8 @@ ROLLING = {
 }
 """The questions about rolling deployments."""
 QUESTIONS = {
-    each.name: each
-    for each in (
+    question.name: question
+    for question in (
         CODEDEPLOY_PROTECTS,
         GUARDS,
         PROTECTS,
@@ -353,7 +354,7 @@ QUESTIONS = {
         ORDER,
     )
 } | ROLLING
-"""For each kind of deployment, those that matter most to the votes come first."""
+"""All questions by name. For each kind of deployment, the most important for safety come first."""
 
 
 # The result of a probe, and its evidence.
@@ -361,18 +362,20 @@ QUESTIONS = {
 
 SUCCESSFUL = "SUCCESSFUL"
 ROLLED_BACK = "ROLLBACK_SUCCESSFUL"
-_RUNS = ("PENDING", "IN_PROGRESS")
-_ENDED = (SUCCESSFUL, "STOPPED", ROLLED_BACK, "ROLLBACK_FAILED")
+_RUNNING_STATUSES = ("PENDING", "IN_PROGRESS")
+_FINAL_STATUSES = (SUCCESSFUL, "STOPPED", ROLLED_BACK, "ROLLBACK_FAILED")
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
     """One observation of a deployment of the sandbox, the ECS service that a probe creates.
 
-    ``status``, ``stage``: in ECS's words; ``stage`` may be empty.
-    ``old``, ``new``: how many tasks of before, and of this deployment, should run.
-    ``share``: percent of the production traffic that the new tasks get; ``None``: none shifts.
-    ``reason``: why it does not go forward, as ECS says it; may be empty.
+    ``status``, ``stage``: the deployment's ECS status and lifecycle stage. ``stage`` may be empty.
+    ``old_count``, ``new_count``: how many tasks have the desired status RUNNING, among those that
+    predate the deployment and those started since.
+    ``new_traffic_percent``: the new tasks' share of the production traffic, or ``None`` if this
+    kind of deployment doesn't shift traffic.
+    ``reason``: ECS's explanation of the status, which may be empty.
     """
 
     status: str
@@ -384,13 +387,13 @@ class Seen:
 
     @property
     def over(self) -> bool:
-        """Whether the deployment has ended."""
-        return self.status in _ENDED
+        """Whether the deployment and any rollback of it have ended."""
+        return self.status in _FINAL_STATUSES
 
     @property
     def turned(self) -> bool:
         """Whether the deployment was stopped, has failed or is rolling back."""
-        return self.status not in (*_RUNS, SUCCESSFUL)
+        return self.status not in (*_RUNNING_STATUSES, SUCCESSFUL)
 
     def __str__(self) -> str:
         stage = f" at {self.stage}" if self.stage else ""
@@ -403,8 +406,8 @@ class Seen:
 class Evidence:
     """One observation or action of a probe.
 
-    ``seconds``: since the probe began.
-    ``text``: what it was.
+    ``seconds``: the time since the probe began.
+    ``text``: what the probe observed or did.
     """
 
     seconds: float
@@ -415,9 +418,9 @@ class Evidence:
 class LeftoverResource:
     """A sandbox resource that could not be deleted.
 
-    ``what``: its kind and name.
-    ``why``: AWS's last error.
-    ``command``: removes it.
+    ``what``: the resource's type and name.
+    ``why``: why it wasn't deleted, which is usually AWS's last error.
+    ``command``: the command that deletes it.
     """
 
     what: str
@@ -427,11 +430,11 @@ class LeftoverResource:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """What a probe found out.
+    """The result of a probe.
 
-    ``question``: its name.
-    ``answer``: the name of the answer; empty if the account gave none.
-    ``means``: what follows from it for the votes.
+    ``question``: the probe's name.
+    ``answer``: the answer's name, or empty if the probe was inconclusive.
+    ``means``: what the answer means for the cluster.
     ``evidence``: the observations and actions, in order.
     """
 
@@ -441,8 +444,12 @@ class Finding:
     evidence: tuple[Evidence, ...]
 
 
-def order_of_rollback(held: Seen) -> str:
-    """Infer the order of a rollback's steps from its progress while its hooks are pending."""
-    if not held.new:
+def order_of_rollback(state: Seen) -> str:
+    """Infer the order of a rollback's steps from its ``state`` while the hook is pending.
+
+    The steps are calling the hook (*ask*), shifting the traffic back (*move*) and stopping the new
+    tasks (*end*). Any step that has already happened comes before the hook.
+    """
+    if not state.new:
         return "move-end-ask"
-    return "ask-move-end" if held.share else "move-ask-end"
+    return "ask-move-end" if state.share else "move-ask-end"

@@ -10,39 +10,44 @@ from quorumshift.report.wrapping import wrap_with_prefix
 
 def questions_as_text(questions: Iterable[Question]) -> str:
     """Render each probe, why it matters, and what each result would mean."""
-    pages = []
-    for one in questions:
+    sections = []
+    for question in questions:
         lines = [
-            one.name,
-            *wrap_with_prefix("  ", one.asks),
-            *wrap_with_prefix("  why: ", one.matters),
+            question.name,
+            *wrap_with_prefix("  ", question.asks),
+            *wrap_with_prefix("  why: ", question.matters),
         ]
-        for answer in one.answers:
+        for answer in question.answers:
             lines += wrap_with_prefix(f"  {answer.value:<13} ", answer.means)
-        pages.append("\n".join(lines))
-    return "\n\n".join(pages)
+        sections.append("\n".join(lines))
+    return "\n\n".join(sections)
 
 
-def finding_as_text(found: Finding) -> str:
+def finding_as_text(finding: Finding) -> str:
     """Render a probe's result, its meaning, and the evidence."""
-    answer = found.answer or "inconclusive"
-    means = (
-        found.means
+    answer = finding.answer or "inconclusive"
+    meaning = (
+        finding.means
         or "The deployment behaved in a way that this probe doesn't recognize. Timeline:"
     )
-    seen = [
+    timeline = [
         line
-        for one in found.evidence
-        for line in wrap_with_prefix(f"  {one.seconds:>6.0f} s  ", one.text)
+        for entry in finding.evidence
+        for line in wrap_with_prefix(f"  {entry.seconds:>6.0f} s  ", entry.text)
     ]
-    return "\n".join([f"{found.question}: {answer}", *wrap_with_prefix("  ", means), "", *seen])
+    return "\n".join(
+        [f"{finding.question}: {answer}", *wrap_with_prefix("  ", meaning), "", *timeline]
+    )
 
 
-def left_as_text(left: Sequence[LeftoverResource]) -> str:
+def left_as_text(leftovers: Sequence[LeftoverResource]) -> str:
     """List the resources that the operator must delete, each with a one-line command to copy."""
     lines = [
         "Some resources could not be deleted. Run these commands in order, in the same region:"
     ]
-    for one in left:
-        lines += [*wrap_with_prefix("", f"{one.what}: {one.why}"), f"  {one.command}"]
+    for resource in leftovers:
+        lines += [
+            *wrap_with_prefix("", f"{resource.what}: {resource.why}"),
+            f"  {resource.command}",
+        ]
     return "\n".join(lines)

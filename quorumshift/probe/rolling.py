@@ -1,4 +1,12 @@
-"""Asks an account how its rolling deployments treat protected tasks."""
+"""Probes how ECS's rolling deployments treat protected tasks in an AWS account.
+
+Each ``_probe_*`` method runs one experiment on a sandbox service with two tasks. It returns one of
+the answers listed in ``questions.py``, or an empty string if the result is inconclusive.
+
+The inherited ``_wait_until`` and ``_poll_until`` both poll a deployment's ``state`` until a
+condition is true. On timeout, the former raises and the latter returns the last state. *Old* tasks
+are those that predate the latest deployment.
+"""
 
 from __future__ import annotations
 
@@ -22,17 +30,17 @@ from quorumshift.probe.sandbox.port import HANDOVER
 from quorumshift.probe.sandbox.rolling import BLOCKED, TASKS, RollingSandbox
 
 PROMPT_SECONDS = 60.0
-"""A stop within this time counts as at once."""
+"""A task that stops within this time of its release counts as stopping immediately."""
 DRAIN_SECONDS = 120
-"""How long the task stays stopping while another one is protected."""
+"""How long to keep a task in the stopping state, while the probe tries to protect another."""
 LOG_SECONDS = 30.0
-"""By then the hook's log shows its last invocation."""
+"""How long an invocation of the hook may take to appear in its log."""
 _FIRST_STAGE = "PRE_SCALE_UP"
 _STAGES = (_FIRST_STAGE, "POST_SCALE_UP", HANDOVER)
 
 
 class RollingProbes(AccountProbes):
-    """Answers the questions of ``ROLLING``."""
+    """Runs the probes for the questions in ``questions.ROLLING``."""
 
     _sandbox: RollingSandbox
 
@@ -48,115 +56,136 @@ class RollingProbes(AccountProbes):
         }
 
     def _protects_draining(self) -> str:
+        """Test whether protected tasks keep running while their EC2 instance is drained."""
         tasks = sorted(self._sandbox.tasks())
         self._protect(*tasks)
         deployment = self._sandbox.drain_instance()
         self._note(f"protected {TASKS} tasks and started draining their instance")
 
-        def one_is_gone(_: Seen) -> bool:
+        def is_any_task_gone(_: Seen) -> bool:
             return any(map(self._is_gone, tasks))
 
-        stays = not one_is_gone(self._watch(deployment, one_is_gone, HELD_SECONDS))
+        all_survived = not is_any_task_gone(self._watch(deployment, is_any_task_gone, HELD_SECONDS))
         self._release(*tasks)
-        self._follow(deployment, one_is_gone)  # else something other than the lock kept them
-        return str(stays).lower()
+        # Confirm that it was the protection that kept the tasks running.
+        self._follow(deployment, is_any_task_gone)
+        return str(all_survived).lower()
 
     def _protects_outdated(self) -> str:
-        old, deployment, _ = self._held(TASKS)
-        # ECS may refuse only once it has tried to stop them.
-        held = self._watch(deployment, lambda seen: seen.old < TASKS, HELD_SECONDS).old
-        refusals = {self._sandbox.set_protection(task, on=True) for task in old}
+        """Test whether ECS renews the protection of old tasks that a deployment is waiting to
+        stop."""
+        old_tasks, deployment, _ = self._held(TASKS)
+        # Wait first, because ECS might refuse a renewal only after it has tried to stop the tasks.
+        surviving_count = self._watch(deployment, lambda state: state.old < TASKS, HELD_SECONDS).old
+        refusals = {self._sandbox.set_protection(task, on=True) for task in old_tasks}
         self._note(
             "renewing the tasks' protection: "
             f"{', '.join(sorted(filter(None, refusals))) or 'succeeded'}"
         )
-        self._release(*old)
+        self._release(*old_tasks)
         self._end(deployment)
-        return "" if held < TASKS else str(not any(refusals)).lower()
+        return "" if surviving_count < TASKS else str(not any(refusals)).lower()
 
     def _stops_released(self) -> str:
-        (old, *_), deployment, _ = self._held(1)
+        """Test whether a waiting deployment stops an old task promptly once it's unprotected."""
+        (old_task, *_), deployment, _ = self._held(1)
         # ECS stops the other old task once the new ones are healthy.
-        self._follow(deployment, lambda seen: seen.old <= 1)
-        held = self._watch(deployment, lambda seen: not seen.old, HELD_SECONDS).old
-        self._release(old)
-        late = self._watch(deployment, lambda seen: not seen.old, PROMPT_SECONDS).old
-        self._note(f"the unprotected task {'is still running' if late else 'was stopped'}")
-        if self._end(deployment).status != SUCCESSFUL or not held:
+        self._follow(deployment, lambda state: state.old <= 1)
+        survived_while_protected = self._watch(
+            deployment, lambda state: not state.old, HELD_SECONDS
+        ).old
+        self._release(old_task)
+        still_running = self._watch(deployment, lambda state: not state.old, PROMPT_SECONDS).old
+        self._note(f"the unprotected task {'is still running' if still_running else 'was stopped'}")
+        if self._end(deployment).status != SUCCESSFUL or not survived_while_protected:
             return ""
-        return "late" if late else "at-once"
+        return "late" if still_running else "at-once"
 
     def _counts_stopping(self) -> str:
-        (stopping, other), deployment, new = self._held(TASKS)
+        """Test whether a protected task that is stopping counts toward ECS's limit of
+        ``desiredCount`` protected tasks. If it does, ECS refuses to protect one more task."""
+        (stopping_task, other_task), deployment, new_task = self._held(TASKS)
         self._sandbox.drain_for(DRAIN_SECONDS)
-        self._sandbox.stop_task(stopping)
-        refusal = self._sandbox.set_protection(new, on=True)
-        in_time = not self._sandbox.having("STOPPED", {stopping})
+        self._sandbox.stop_task(stopping_task)
+        refusal = self._sandbox.set_protection(new_task, on=True)
+        still_stopping = not self._sandbox.having("STOPPED", {stopping_task})
         self._note(
             f"protecting a new task while a protected one is stopping: {refusal or 'succeeded'}"
         )
-        self._sandbox.drain_for(5)
-        self._release(other, new)
+        self._sandbox.drain_for(5)  # restore the sandbox's usual delay
+        self._release(other_task, new_task)
         self._end(deployment)
-        return "true" if refusal == BLOCKED else "false" if in_time and not refusal else ""
+        return "true" if refusal == BLOCKED else "false" if still_stopping and not refusal else ""
 
     def _hooks(self) -> str:
+        """Find the stages of a rolling deployment at which ECS invokes a lifecycle hook."""
         deployment = self._sandbox.deploy_with_hook(_STAGES)
         if not deployment:
             self._note("ECS rejected the lifecycle hook for a rolling deployment")
             return "none"
-        ended = self._end(deployment)
+        final_state = self._end(deployment)
         self._watch(deployment, lambda _: all(map(self._sandbox.asked, _STAGES)), LOG_SECONDS)
-        invoked = [*filter(self._sandbox.asked, _STAGES)]
-        self._note(f"the hook was invoked at {', '.join(invoked) or 'no stage'}")
+        invoked_stages = [*filter(self._sandbox.asked, _STAGES)]
+        self._note(f"the hook was invoked at {', '.join(invoked_stages) or 'no stage'}")
         answers = {(): "none", (_FIRST_STAGE,): "pre-scale-up", _STAGES: "all"}
-        return answers.get(tuple(invoked), "") if ended.status == SUCCESSFUL else ""
+        return answers.get(tuple(invoked_stages), "") if final_state.status == SUCCESSFUL else ""
 
     def _superseded(self) -> str:
-        (old, *_), _, of_first = self._held(1)
-        self._protect(of_first)
-        before = self._sandbox.tasks()
-        second = self._sandbox.deploy()
+        """Test what a second deployment does with a protected task from the first: stop it
+        (``end``), finish with it still running (``leave``), or ``wait`` for it."""
+        (original_task, *_), _, superseded_task = self._held(1)
+        self._protect(superseded_task)
+        earlier_tasks = self._sandbox.tasks()
+        deployment = self._sandbox.deploy()
         self._note("protected a task from the first deployment and started a second deployment")
-        self._release(old)
-        self._follow(second, lambda _: len(self._running(before)) >= TASKS)
-        self._follow(second, lambda seen: seen.old <= 1)
-        seen = self._watch(second, lambda s: s.over or self._is_gone(of_first), 2 * HELD_SECONDS)
-        answer = "end" if self._is_gone(of_first) else "leave" if seen.over else "wait"
-        self._release(of_first)
-        return answer if self._end(second).status == SUCCESSFUL else ""
+        self._release(original_task)
+        self._follow(deployment, lambda _: len(self._running(earlier_tasks)) >= TASKS)
+        self._follow(deployment, lambda state: state.old <= 1)
+        state = self._watch(
+            deployment, lambda state: state.over or self._is_gone(superseded_task), 2 * HELD_SECONDS
+        )
+        answer = "end" if self._is_gone(superseded_task) else "leave" if state.over else "wait"
+        self._release(superseded_task)
+        return answer if self._end(deployment).status == SUCCESSFUL else ""
 
     def _keeps_tasks(self) -> str:
-        old, deployment, _ = self._held(TASKS)
+        """Test whether a rollback keeps the old tasks that are still running, or replaces them."""
+        old_tasks, deployment, _ = self._held(TASKS)
         stopped = self._sandbox.stop(deployment)
         self._note(f"ECS {'accepted' if stopped else 'rejected'} the rollback request")
-        self._watch(deployment, lambda seen: seen.over, HELD_SECONDS)
-        self._release(*old)
-        ended = self._follow(deployment, lambda seen: seen.over)
-        # ECS may call it complete while it still has to stop the released tasks.
-        self._follow(deployment, lambda seen: seen.old + seen.new <= TASKS)
-        kept = {*old} & self._sandbox.tasks()
-        if ended.status != ROLLED_BACK or 0 < len(kept) < TASKS:
+        self._watch(deployment, lambda state: state.over, HELD_SECONDS)
+        self._release(*old_tasks)
+        final_state = self._follow(deployment, lambda state: state.over)
+        # ECS may report the rollback as complete before it stops the released tasks.
+        self._follow(deployment, lambda state: state.old + state.new <= TASKS)
+        survivors = {*old_tasks} & self._sandbox.tasks()
+        if final_state.status != ROLLED_BACK or 0 < len(survivors) < TASKS:
             return ""
-        return str(bool(kept)).lower()
+        return str(bool(survivors)).lower()
 
     def _held(self, count: int) -> tuple[list[str], str, str]:
-        """Protect so many tasks, and deploy. Returns them, the deployment, and a new task, once all
-        new tasks run."""
-        before = self._sandbox.tasks()
-        old = sorted(before)[:count]
-        self._protect(*old)
+        """Protect ``count`` tasks, start a deployment, and wait until all its new tasks are
+        running.
+
+        Returns the ARNs of the protected tasks, the deployment and one new task.
+        """
+        earlier_tasks = self._sandbox.tasks()
+        protected_tasks = sorted(earlier_tasks)[:count]
+        self._protect(*protected_tasks)
         deployment = self._sandbox.deploy()
         self._note(f"protected {count} of {TASKS} tasks and started a deployment")
-        self._follow(deployment, lambda seen: seen.over or len(self._running(before)) >= TASKS)
-        if not (new := self._running(before)):
+        self._follow(
+            deployment, lambda state: state.over or len(self._running(earlier_tasks)) >= TASKS
+        )
+        if not (new_tasks := self._running(earlier_tasks)):
             raise ObservationFailed("the deployment finished before the probe could run")
-        return old, deployment, new[0]
+        return protected_tasks, deployment, new_tasks[0]
 
-    def _running(self, but: Set[str]) -> list[str]:
-        return self._sandbox.having("RUNNING", self._sandbox.tasks() - but)
+    def _running(self, excluded_tasks: Set[str]) -> list[str]:
+        return self._sandbox.having("RUNNING", self._sandbox.tasks() - excluded_tasks)
 
     def _is_gone(self, task: str) -> bool:
+        """Whether the task's desired status is no longer RUNNING."""
         return task not in self._sandbox.tasks()
 
     def _protect(self, *tasks: str) -> None:
@@ -170,5 +199,7 @@ class RollingProbes(AccountProbes):
         self._note(f"removed protection from {len(tasks)} of the tasks")
 
     def _end(self, deployment: str) -> Seen:
-        """Wait until the deployment has ended, and no old task is left."""
-        return self._follow(deployment, lambda seen: seen.over and (seen.turned or not seen.old))
+        """Wait until the deployment has ended and, if it succeeded, its old tasks are gone."""
+        return self._follow(
+            deployment, lambda state: state.over and (state.turned or not state.old)
+        )

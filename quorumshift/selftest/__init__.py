@@ -1,7 +1,7 @@
 """``quorumshift selftest``: tests an AWS account with temporary ECS services.
 
 ``run`` builds a ``sandbox`` in a ``network``. To test the guard, it runs the steps in ``locks`` and
-``guarded``, and ``judge`` grades each ``observation`` of ECS. To test a blue/green engine,
+``guarded``, and ``assertions`` grades each ``observation`` of ECS. To test a blue/green engine,
 ``blue_green`` runs that engine's probes, and ``safeguards`` grades their answers.
 
 If anything went wrong, ``diagnostics`` saves the logs and events before cleanup, and ``causes``

@@ -1,4 +1,10 @@
-"""Grades each step by ECS's own timestamps. It does no I/O, and knows no record of the guard's."""
+"""Grades each self-test step from ECS's own timestamps, without I/O or the guard's records.
+
+Each node is an ECS service with one task. ``before`` and ``after`` are the observations at the
+start and end of a step, and include stopped tasks. A ``refusal`` says why an ECS operation failed,
+and is empty on success. A step is *disturbed*, and so inconclusive, if something other than a
+deployment stopped a task.
+"""
 
 from __future__ import annotations
 
@@ -11,18 +17,19 @@ from quorumshift.selftest.observation import Observation, Task, Version
 from quorumshift.selftest.result import Grade, SelftestVerdict, StepResult
 
 DEPLOYED, ROLLED_BACK = "deployed", "rolled back"
-"""The titles of the messages that must arrive."""
+"""The titles of the notifications that the guard must send."""
 PROMPT_SECONDS = 120
 """A released task that stops later than this gets a warning."""
 ROLLBACK_SECONDS = LAG_SECONDS / 2
 """How long the guard waits for ECS's rollback before it redeploys the old version itself."""
-_BY_A_DEPLOYMENT = ("", "ServiceSchedulerInitiated")
+_EXPECTED_STOP_CODES = ("", "ServiceSchedulerInitiated")
+"""The ``stopCode`` of a task that hasn't stopped, or that a deployment stopped."""
 RUN_AGAIN = "The result is inconclusive, so run the test again."
-_REPORT = "Don't rely on the guard in this account, and please send us the report."
+_FAILURE_ADVICE = "Don't rely on the guard in this account, and please send us the report."
 
 
 def verdict(steps: Sequence[StepResult], *, finished: bool) -> SelftestVerdict:
-    """Sum the steps up. A failure counts even if the test broke off afterwards."""
+    """Combine the steps' grades into a verdict. A failure counts even if the test didn't finish."""
     grades = {step.grade for step in steps}
     if Grade.FAIL in grades:
         return SelftestVerdict.DOES_NOT_HOLD
@@ -31,29 +38,29 @@ def verdict(steps: Sequence[StepResult], *, finished: bool) -> SelftestVerdict:
     return SelftestVerdict.HOLDS
 
 
-def lock(held: Observation, arn: str, stop_seconds: float | None) -> StepResult:
-    """Grade whether a lock has held a deployment.
+def lock(while_locked: Observation, task_arn: str, stop_seconds: float | None) -> StepResult:
+    """Grade whether a lock kept a task running during a deployment.
 
-    ``held``: the last observation before the release. ``stop_seconds``: how long the task ran on
-    without its lock; ``None``: that is not known.
+    ``while_locked`` is the last observation before the release. ``stop_seconds`` is how long the
+    task kept running after the release, or ``None`` if that's unknown.
     """
-    task = held.task(arn)
-    service = held.service(task.service)
-    if disturbed := _disturbance("lock", [task]):
-        return disturbed
+    task = while_locked.task(task_arn)
+    service = while_locked.service(task.service)
+    if disturbance := _find_disturbance("lock", [task]):
+        return disturbance
     if task.stopping is not None:
         seconds = task.stopping - service.deployed
         observed = f"ECS stopped the locked task {seconds:.0f} s into a deployment."
-        return StepResult("lock", Grade.FAIL, observed, _REPORT)
-    if len(held.running(task.service)) > 1:
+        return StepResult("lock", Grade.FAIL, observed, _FAILURE_ADVICE)
+    if len(while_locked.running(task.service)) > 1:
         observed = "ECS started a second task next to the locked one, despite maximumPercent 100."
         return StepResult(
             "lock",
             Grade.FAIL,
             observed,
-            f"Each node would have two tasks running at once. {_REPORT}",
+            f"Each node would have two tasks running at once. {_FAILURE_ADVICE}",
         )
-    seconds = held.at - service.deployed
+    seconds = while_locked.at - service.deployed
     observed = f"The deployment left the locked task running for the whole {seconds:.0f} s."
     if service.waits_for_lock or (stop_seconds is not None and stop_seconds < seconds):
         return StepResult("lock", Grade.OK, observed)
@@ -65,7 +72,8 @@ def lock(held: Observation, arn: str, stop_seconds: float | None) -> StepResult:
 
 
 def renewal(refusal: str, gained_seconds: float) -> StepResult:
-    """Grade the renewal of a lock during a deployment."""
+    """Grade a lock's renewal during a deployment, which extended its expiry by
+    ``gained_seconds``."""
     if not refusal and gained_seconds > 0:
         return StepResult("renewal", Grade.OK, "ECS renewed the lock during the deployment.")
     return StepResult(
@@ -79,15 +87,18 @@ def renewal(refusal: str, gained_seconds: float) -> StepResult:
 
 
 def release(stop_seconds: float | None, waited_seconds: float) -> StepResult:
-    """Grade how soon a released task began to stop; ``None``: it has not."""
+    """Grade how soon an unlocked task began to stop. ``stop_seconds`` is ``None`` if it never
+    did."""
     if stop_seconds is None:
         observed = f"The task was still running {waited_seconds:.0f} s after it was unlocked."
-        return StepResult("release", Grade.FAIL, observed, f"Deployments would hang. {_REPORT}")
+        return StepResult(
+            "release", Grade.FAIL, observed, f"Deployments would hang. {_FAILURE_ADVICE}"
+        )
     observed = f"ECS began stopping the task {max(stop_seconds, 0):.0f} s after it was unlocked."
     if stop_seconds <= PROMPT_SECONDS:
         return StepResult("release", Grade.OK, observed)
-    follows = "This delay applies to every node, so allow for it in deployment.node_minutes."
-    return StepResult("release", Grade.WARN, observed, follows)
+    advice = "This delay applies to every node, so allow for it in deployment.node_minutes."
+    return StepResult("release", Grade.WARN, observed, advice)
 
 
 def overlap(old: Task, new: Task) -> StepResult:
@@ -111,15 +122,15 @@ def overlap(old: Task, new: Task) -> StepResult:
 
 
 def changed_both_ways(statuses: Iterable[str]) -> bool:
-    """Whether a container's successive health statuses include a failure and a recovery."""
-    known = (status for status in statuses if status in ("HEALTHY", "UNHEALTHY"))
-    return len(list(groupby(known))) > 2
+    """Whether a container's health changed at least twice, and so in both directions."""
+    definite_statuses = (status for status in statuses if status in ("HEALTHY", "UNHEALTHY"))
+    return len(list(groupby(definite_statuses))) > 2
 
 
 def readiness(task: Task, statuses: Sequence[str]) -> StepResult:
     """Grade what ECS reported for a non-essential container whose health check alternates."""
-    if disturbed := _disturbance("ready", [task]):
-        return disturbed
+    if disturbance := _find_disturbance("ready", [task]):
+        return disturbance
     if not task.runs:
         observed = f"ECS stopped a task with a failing non-essential container: {task.stop_reason}"
     elif changed_both_ways(statuses):
@@ -128,41 +139,47 @@ def readiness(task: Task, statuses: Sequence[str]) -> StepResult:
     else:
         reported = ", then ".join(status for status, _ in groupby(statuses))
         observed = f"ECS didn't track a non-essential container's health. It reported {reported}."
-    follows = (
+    advice = (
         "Don't rely on a preset that adds a `ready` container (Valkey, Redis, MongoDB or Kafka), "
         "and please send us the report."
     )
-    return StepResult("ready", Grade.WARN, observed, follows)
+    return StepResult("ready", Grade.WARN, observed, advice)
 
 
 def rollback(task: Task, refusal: str, seconds: float, *, deregistered: bool) -> StepResult:
-    """Grade ECS's own rollback. ``task``: the old one, after the rollback and without its lock.
-    ``seconds``: from the request until a poll first showed the old revision again."""
+    """Grade whether ECS's own rollback was quick enough for the guard, and kept the old task.
+
+    ``task``: the old task, after the rollback and the release of its lock.
+    ``seconds``: the time from the request until a poll first showed the old revision again.
+    ``deregistered``: whether the old revision was deregistered before the rollback.
+    """
     name = "deregistered" if deregistered else "rollback"
-    what = "ECS's rollback to a deregistered revision" if deregistered else "ECS's rollback"
-    if disturbed := _disturbance(name, [task]):
-        return disturbed
-    follows = "A rollback may therefore also restart the unchanged nodes, one at a time."
+    subject = "ECS's rollback to a deregistered revision" if deregistered else "ECS's rollback"
+    if disturbance := _find_disturbance(name, [task]):
+        return disturbance
+    advice = "A rollback may therefore also restart the unchanged nodes, one at a time."
     if task.runs and not refusal:
         if seconds <= ROLLBACK_SECONDS:
-            return StepResult(name, Grade.OK, f"{what} took {seconds:.0f} s and kept the old task.")
-        observed = f"{what} took {seconds:.0f} s, but the guard waits {ROLLBACK_SECONDS:.0f} s."
-        return StepResult(name, Grade.WARN, observed, follows)
-    observed = f"{what} failed: {refusal}." if refusal else f"{what} replaced the old task."
+            return StepResult(
+                name, Grade.OK, f"{subject} took {seconds:.0f} s and kept the old task."
+            )
+        observed = f"{subject} took {seconds:.0f} s, but the guard waits {ROLLBACK_SECONDS:.0f} s."
+        return StepResult(name, Grade.WARN, observed, advice)
+    observed = f"{subject} failed: {refusal}." if refusal else f"{subject} replaced the old task."
     if deregistered:
-        follows += " Keep old revisions registered; in Terraform, set skip_destroy."
-    return StepResult(name, Grade.WARN, observed, follows)
+        advice += " Keep old revisions registered; in Terraform, set skip_destroy."
+    return StepResult(name, Grade.WARN, observed, advice)
 
 
 def deletion(task: Task, refusal: str, waited_seconds: float) -> StepResult:
     """Grade the deletion of a service whose task is locked."""
-    follows = "Uninstall the guard before you delete its services."
+    advice = "Uninstall the guard before you delete its services."
     if refusal:
         observed = f"ECS refused to delete the service while its task was locked: {refusal}."
-        return StepResult("deletion", Grade.WARN, observed, follows)
+        return StepResult("deletion", Grade.WARN, observed, advice)
     if task.runs:
         observed = f"The locked task was still running {waited_seconds:.0f} s after the deletion."
-        return StepResult("deletion", Grade.WARN, observed, follows)
+        return StepResult("deletion", Grade.WARN, observed, advice)
     observed = "ECS deleted the service and stopped its locked task."
     return StepResult(
         "deletion", Grade.OK, observed, "Locks don't prevent a service from being deleted."
@@ -170,111 +187,129 @@ def deletion(task: Task, refusal: str, waited_seconds: float) -> StepResult:
 
 
 def most_down(before: Observation, after: Observation) -> int:
-    """Count the most nodes that were down together between two observations.
+    """Return the largest number of nodes that were down at once between two observations.
 
-    A node is down from when its task begins to stop until another has started. So the count can
-    rise only at such a beginning, and no poll needs to have seen it.
+    A node is down from when its task begins to stop until a replacement has started. The count can
+    rise only when a task begins to stop, so checking those timestamps finds the peak even if no
+    poll saw it.
     """
-    most = 0
-    for task in _tasks_since(before, after):
+    max_down = 0
+    for task in _list_tasks_since(before, after):
         if task.stopping is not None:
-            up = {other.service for other in after.tasks if other.is_up_at(task.stopping)}
-            most = max(most, len(after.services) - len(up))
-    return most
+            services_up = {other.service for other in after.tasks if other.is_up_at(task.stopping)}
+            max_down = max(max_down, len(after.services) - len(services_up))
+    return max_down
 
 
-def installation(before: Observation, after: Observation, locks: int) -> StepResult:
-    """Grade ``install``. ``locks``: how many tasks ECS calls protected afterwards."""
-    return _locks_without_restart("install", before, after, locks, len(after.services))
+def installation(before: Observation, after: Observation, lock_count: int) -> StepResult:
+    """Grade whether ``install`` locked every node's task without restarting any."""
+    return _grade_lock_count("install", before, after, lock_count, len(after.services))
 
 
-def uninstallation(before: Observation, after: Observation, locks: int) -> StepResult:
-    """Grade ``uninstall``. ``locks``: how many tasks ECS calls protected afterwards."""
-    return _locks_without_restart("uninstall", before, after, locks, 0)
+def uninstallation(before: Observation, after: Observation, lock_count: int) -> StepResult:
+    """Grade whether ``uninstall`` removed every lock without restarting a task."""
+    return _grade_lock_count("uninstall", before, after, lock_count, 0)
 
 
-def _locks_without_restart(
-    name: str, before: Observation, after: Observation, locks: int, wanted: int
+def _grade_lock_count(
+    name: str, before: Observation, after: Observation, lock_count: int, expected_count: int
 ) -> StepResult:
-    stopped = [task for task in _tasks_since(before, after) if task.stopping is not None]
-    observed = f"{locks} of {len(after.services)} tasks are locked, and {len(stopped)} restarted."
-    if locks == wanted and not stopped:
+    """Pass the named step if it left the expected number of locks and stopped no task."""
+    stopped = [task for task in _list_tasks_since(before, after) if task.stopping is not None]
+    observed = (
+        f"{lock_count} of {len(after.services)} tasks are locked, and {len(stopped)} restarted."
+    )
+    if lock_count == expected_count and not stopped:
         return StepResult(name, Grade.OK, observed)
-    return _failure(name, observed, before, after)
+    return _fail_unless_disturbed(name, observed, before, after)
 
 
 def good_version(before: Observation, after: Observation) -> StepResult:
-    """Grade the guarded deployment of a good version."""
+    """Grade whether the guard deployed a working version to every node, one node at a time."""
     name = "good version"
-    if (down := most_down(before, after)) > 1:
-        return _failure(name, f"{down} nodes were down at the same time.", before, after)
+    if (nodes_down := most_down(before, after)) > 1:
+        return _fail_unless_disturbed(
+            name, f"{nodes_down} nodes were down at the same time.", before, after
+        )
     if not after.rests_on(Version.GOOD):
         observed = f"The good version hadn't reached every node after {after.at - before.at:.0f} s."
-        return _unfinished(name, observed, before, after)
+        return _grade_unfinished(name, observed, before, after)
     return StepResult(name, Grade.OK, "The good version reached every node, one node at a time.")
 
 
 def bad_version(before: Observation, after: Observation) -> StepResult:
-    """Grade the guarded deployment of a version that exits at its start."""
+    """Grade whether the guard confined a version that exits on startup to one node, and rolled it
+    back."""
     name = "bad version"
-    if (down := most_down(before, after)) > 1:
-        return _failure(name, f"{down} nodes were down at the same time.", before, after)
-    if (reached := len(after.reached_by(Version.BAD))) != 1:
-        observed = f"The bad version reached {reached} nodes instead of one."
-        return (_failure if reached else _unfinished)(name, observed, before, after)
+    if (nodes_down := most_down(before, after)) > 1:
+        return _fail_unless_disturbed(
+            name, f"{nodes_down} nodes were down at the same time.", before, after
+        )
+    if (nodes_reached := len(after.reached_by(Version.BAD))) != 1:
+        observed = f"The bad version reached {nodes_reached} nodes instead of one."
+        return (_fail_unless_disturbed if nodes_reached else _grade_unfinished)(
+            name, observed, before, after
+        )
     if not after.rests_on(Version.GOOD):
         observed = f"The bad version was not rolled back within {after.at - before.at:.0f} s."
-        return _unfinished(name, observed, before, after)
+        return _grade_unfinished(name, observed, before, after)
     return StepResult(name, Grade.OK, "The bad version reached one node and was rolled back.")
 
 
 def messages(titles: Collection[str]) -> StepResult:
-    """Grade the messages that a subscriber of the guard's topic has received."""
+    """Grade whether the guard's SNS topic delivered both of the expected notifications."""
     if missing := [f'"{title}"' for title in (DEPLOYED, ROLLED_BACK) if title not in titles]:
         observed = f"No notification arrived for {and_list(missing)}."
-        return StepResult("messages", Grade.FAIL, observed, _REPORT)
+        return StepResult("messages", Grade.FAIL, observed, _FAILURE_ADVICE)
     observed = f'The "{DEPLOYED}" and "{ROLLED_BACK}" notifications arrived.'
     return StepResult("messages", Grade.OK, observed)
 
 
 def unguarded(before: Observation, after: Observation) -> StepResult:
-    """Grade the control: without a guard, the same deployment must do harm."""
-    if (down := most_down(before, after)) > 1:
-        observed = f"Without the guard, {down} nodes were down at the same time."
+    """Grade the control experiment. Without the guard, a deployment must take several nodes down at
+    once, or the guarded steps prove nothing."""
+    if (nodes_down := most_down(before, after)) > 1:
+        observed = f"Without the guard, {nodes_down} nodes were down at the same time."
         return StepResult("unguarded", Grade.OK, observed)
     observed = "Even without the guard, no two nodes were down at the same time."
     return StepResult("unguarded", Grade.UNKNOWN, observed, RUN_AGAIN)
 
 
-def _tasks_since(before: Observation, after: Observation) -> list[Task]:
-    earlier = {task.arn for task in before.tasks if task.stopping is not None}
-    return [task for task in after.tasks if task.arn not in earlier]
+def _list_tasks_since(before: Observation, after: Observation) -> list[Task]:
+    """List the tasks in ``after``, except those that had already begun to stop in ``before``."""
+    already_stopping = {task.arn for task in before.tasks if task.stopping is not None}
+    return [task for task in after.tasks if task.arn not in already_stopping]
 
 
 def unless_disturbed(step: StepResult, before: Observation, after: Observation) -> StepResult:
     """Make a step inconclusive if something other than a deployment stopped a task meanwhile."""
-    if disturbed := _disturbance(step.name, _tasks_since(before, after)):
+    if disturbance := _find_disturbance(step.name, _list_tasks_since(before, after)):
         return StepResult(
-            step.name, Grade.UNKNOWN, f"{step.observed} {disturbed.observed}", RUN_AGAIN
+            step.name, Grade.UNKNOWN, f"{step.observed} {disturbance.observed}", RUN_AGAIN
         )
     return step
 
 
-def _failure(name: str, observed: str, before: Observation, after: Observation) -> StepResult:
-    return unless_disturbed(StepResult(name, Grade.FAIL, observed, _REPORT), before, after)
+def _fail_unless_disturbed(
+    name: str, observed: str, before: Observation, after: Observation
+) -> StepResult:
+    return unless_disturbed(StepResult(name, Grade.FAIL, observed, _FAILURE_ADVICE), before, after)
 
 
-def _unfinished(name: str, observed: str, before: Observation, after: Observation) -> StepResult:
+def _grade_unfinished(
+    name: str, observed: str, before: Observation, after: Observation
+) -> StepResult:
     """Fail a deployment that didn't finish, unless ECS lacked the capacity to finish it."""
     if any(service.lacked_capacity >= before.at for service in after.services):
         return StepResult(name, Grade.UNKNOWN, f"{observed} ECS couldn't place a task.", RUN_AGAIN)
-    return _failure(name, observed, before, after)
+    return _fail_unless_disturbed(name, observed, before, after)
 
 
-def _disturbance(name: str, tasks: Iterable[Task]) -> StepResult | None:
-    """Report a sound task that no deployment has stopped, as after a failure of its host."""
+def _find_disturbance(name: str, tasks: Iterable[Task]) -> StepResult | None:
+    """Return an inconclusive result for the named step if a task stopped for a reason other than a
+    deployment, such as a host failure. The bad version is exempt, because it's meant to exit."""
     for task in tasks:
-        if task.version is not Version.BAD and task.stop_code not in _BY_A_DEPLOYMENT:
+        if task.version is not Version.BAD and task.stop_code not in _EXPECTED_STOP_CODES:
             observed = f"A task stopped unexpectedly: {task.stop_code} ({task.stop_reason})."
             return StepResult(name, Grade.UNKNOWN, observed, RUN_AGAIN)
     return None

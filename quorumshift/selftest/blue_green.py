@@ -20,7 +20,7 @@ from quorumshift.selftest.sandbox import Sandbox
 
 @dataclass(frozen=True, slots=True)
 class BlueGreenSteps:
-    """All probes share one service. The caller stops after a step that fails."""
+    """Runs the probes on one shared service. The caller stops after a step that fails."""
 
     sandbox: Sandbox
     observer: Observer
@@ -29,21 +29,27 @@ class BlueGreenSteps:
     tell: Callable[[str], None]
 
     def play(self, network: Network, image: str) -> Iterator[StepResult]:
-        """Create the service, run each probe, and yield its result."""
-        groups = registry.engine(self.sandbox.names.engine).safety_probes
-        service = self.sandbox.build_blue_green(sandbox_for(groups[0][0]), network, image)
-        probes = AccountProbes(service, self.clock, self._note, timestamps=False)
+        """Create the service, run each probe once, and yield its result.
+
+        The engine lists its probes in groups, and is safe if at least one in each group passes.
+        """
+        probe_groups = registry.engine(self.sandbox.names.engine).safety_probes
+        service = self.sandbox.build_blue_green(sandbox_for(probe_groups[0][0]), network, image)
+        probes = AccountProbes(service, self.clock, self._record_progress, timestamps=False)
         answers: dict[str, str] = {}
-        for name in dict.fromkeys(chain(*groups)):
-            self._note(f"running the {name} probe; pauses of up to ten minutes are normal")
+        for name in dict.fromkeys(chain(*probe_groups)):
+            self._record_progress(
+                f"running the {name} probe; pauses of up to ten minutes are normal"
+            )
             before = self.observer.observe()
             answers[name] = probes.ask(name).answer
             after = self.observer.observe()  # raises if the time limit has scaled the service in
-            step = safeguards.grade(name, answers, groups)
+            step = safeguards.grade(name, answers, probe_groups)
             yield (
                 step if step.grade is Grade.OK else assertions.unless_disturbed(step, before, after)
             )
 
-    def _note(self, text: str) -> None:
+    def _record_progress(self, text: str) -> None:
+        """Save a line of a probe's progress for the report, and show it to the user."""
         self.diagnostics.note("Probe timeline", text)
         self.tell(text)

@@ -18,7 +18,7 @@ _PATTERNS = {
     ),
     CauseKind.CAPACITY: NO_CAPACITY,
     CauseKind.IMAGE: re.compile(r"CannotPullContainer|unable to pull"),
-    # Expected failures have our own error classes, or botocore's.
+    # Expected failures use our own error classes or botocore's, so these errors indicate a bug.
     CauseKind.BUG: re.compile(
         r"\b(?:Assertion|Attribute|Import|ImportModule|Index|Key|ModuleNotFound|Name|NotImplemented"
         r"|ParamValidation|Recursion|Runtime|Type|UnboundLocal|Value|ZeroDivision)Error\b"

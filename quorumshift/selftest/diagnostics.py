@@ -28,20 +28,32 @@ from quorumshift.selftest.result import DiagnosticLog, LogEntry
 Line = tuple[float, str]
 """A time in epoch seconds, and what happened then."""
 
-_MOST_EXECUTIONS, _MOST_LINES = 10, 1000
-_ABSENT = ("ClusterNotFoundException", "ResourceNotFoundException", "StateMachineDoesNotExist")
-_PROBLEM = re.compile(r"ERROR|WARNING|not authorized|Task timed out|Status: (?:error|timeout)")
+_MAX_EXECUTIONS = 10
+_MAX_LINES_PER_READ = 1000
+_NOT_FOUND_CODES = (
+    "ClusterNotFoundException",
+    "ResourceNotFoundException",
+    "StateMachineDoesNotExist",
+)
+_PROBLEM_PATTERN = re.compile(
+    r"ERROR|WARNING|not authorized|Task timed out|Status: (?:error|timeout)"
+)
 
 
 class Diagnostics:
-    """Accumulates lines by source. Collecting twice is safe, and keeps the earlier lines."""
+    """Accumulates log lines by source. Collecting twice is safe, and keeps the earlier lines.
+
+    The test sets ``has_guard`` and ``inbox`` when it installs the guard, which adds the guard's
+    logs and notifications to the sources.
+    """
 
     def __init__(self, account: Account, names: RunNames, clock: Clock) -> None:
         self._account = account
         self._names = names
         self._clock = clock
-        self._began = clock.now()
+        self._started_at = clock.now()
         self._lines: dict[str, dict[Line, None]] = {}
+        """Each source's lines. The inner dictionary serves as an ordered set."""
         self._errors: dict[str, str] = {}
         self.has_guard = False
         self.inbox: Inbox | None = None
@@ -52,100 +64,117 @@ class Diagnostics:
 
     def collect(self) -> None:
         """Read every source. An unreadable one is reported, and doesn't affect the others."""
-        self._read("ECS service events", self._service_events)
-        self._read("Recently stopped tasks", self._stopped_tasks)
+        self._collect_source("ECS service events", self._read_service_events)
+        self._collect_source("Recently stopped tasks", self._read_stopped_tasks)
         if self.has_guard:
-            self._read("Lambda errors", self._function_errors)
-            self._read("Execution errors", self._execution_errors)
-            self._read("Guard actions", self._actions)
+            self._collect_source("Lambda errors", self._read_function_errors)
+            self._collect_source("Execution errors", self._read_execution_errors)
+            self._collect_source("Guard actions", self._actions)
         if self.inbox:
-            self._read("Guard notifications", self.inbox.drain)
+            self._collect_source("Guard notifications", self.inbox.drain)
 
     def logs(self) -> tuple[DiagnosticLog, ...]:
         """Return what has been collected, oldest first, with repeated lines merged."""
         return tuple(
-            DiagnosticLog(source, self._entries(lines), self._errors.get(source, ""))
+            DiagnosticLog(source, self._merge_lines(lines), self._errors.get(source, ""))
             for source, lines in self._lines.items()
         )
 
-    def _entries(self, lines: Iterable[Line]) -> tuple[LogEntry, ...]:
-        times: dict[str, list[float]] = {}
-        for at, text in sorted(lines, key=lambda line: line[0]):
-            times.setdefault(" ".join(text.split()), []).append(at)
+    def _merge_lines(self, lines: Iterable[Line]) -> tuple[LogEntry, ...]:
+        """Merge lines with the same text into one entry, with their count and the time of the
+        first, relative to the start of the test."""
+        times_by_text: dict[str, list[float]] = {}
+        for timestamp, text in sorted(lines, key=lambda line: line[0]):
+            times_by_text.setdefault(" ".join(text.split()), []).append(timestamp)
         return tuple(
-            LogEntry(round(moments[0] - self._began), text, len(moments))
-            for text, moments in times.items()
+            LogEntry(round(timestamps[0] - self._started_at), text, len(timestamps))
+            for text, timestamps in times_by_text.items()
         )
 
-    def _read(self, source: str, read: Callable[[], Iterable[Line]]) -> None:
+    def _collect_source(self, source: str, read: Callable[[], Iterable[Line]]) -> None:
+        """Save the lines from ``read`` under ``source``. Record any error instead of raising it,
+        but ignore a resource that doesn't exist."""
         lines = self._lines.setdefault(source, {})
         try:
-            for line in islice(read(), _MOST_LINES):
+            for line in islice(read(), _MAX_LINES_PER_READ):
                 lines[line] = None
         except Exception as error:  # noqa: BLE001 # the verdict must still be reported
-            if not (isinstance(error, ClientError) and aws_error_code(error) in _ABSENT):
+            if not (isinstance(error, ClientError) and aws_error_code(error) in _NOT_FOUND_CODES):
                 self._errors[source] = f"{type(error).__name__}: {error}"
 
-    def _service_events(self) -> Iterator[Line]:
+    def _read_service_events(self) -> Iterator[Line]:
+        """Yield the ECS events of the test's services."""
         ecs, names = self._account.client("ecs"), self._names
         response = ecs.describe_services(cluster=names.root, services=list(names.services))
         for service in response["services"]:
             for event in service.get("events", ()):
                 yield event["createdAt"].timestamp(), event["message"]
 
-    def _stopped_tasks(self) -> Iterator[Line]:
+    def _read_stopped_tasks(self) -> Iterator[Line]:
+        """Yield the revision and stop reasons of each task that has begun to stop."""
         for task in describe_tasks(self._account.client("ecs"), self._names.root, set()):
-            if at := task.get("stoppingAt") or task.get("stoppedAt"):
+            if stop_time := task.get("stoppingAt") or task.get("stoppedAt"):
                 revision = arn_suffix(task["taskDefinitionArn"])
                 reasons = (container.get("reason") for container in task.get("containers", ()))
-                text = _joined(revision, task.get("stopCode"), task.get("stoppedReason"), *reasons)
-                yield at.timestamp(), text
+                text = _join_distinct(
+                    revision, task.get("stopCode"), task.get("stoppedReason"), *reasons
+                )
+                yield stop_time.timestamp(), text
 
-    def _function_errors(self) -> Iterator[Line]:
-        logs, group = self._account.client("logs"), self._names.guard.shared_logs
-        for event in paginate(logs.filter_log_events, "events", logGroupName=group):
-            if _PROBLEM.search(event["message"]):
-                yield event["timestamp"] / 1000, _without_ids(event["message"])
+    def _read_function_errors(self) -> Iterator[Line]:
+        """Yield the errors, warnings and timeouts that the guard's Lambda functions logged."""
+        logs, log_group = self._account.client("logs"), self._names.guard.shared_logs
+        for event in paginate(logs.filter_log_events, "events", logGroupName=log_group):
+            if _PROBLEM_PATTERN.search(event["message"]):
+                yield event["timestamp"] / 1000, _simplify_log_line(event["message"])
 
-    def _execution_errors(self) -> Iterator[Line]:
-        """Read the histories, because a running execution may be retrying or catching an error."""
-        steps, guard = self._account.client("stepfunctions"), self._names.guard
+    def _read_execution_errors(self) -> Iterator[Line]:
+        """Yield the errors in the guard's latest Step Functions executions.
+
+        This reads their histories, because a running execution may be retrying or catching an
+        error.
+        """
+        stepfunctions, guard = self._account.client("stepfunctions"), self._names.guard
         for machine in (guard.deploy, guard.handover):
             arn = self._account.arn("states", f"stateMachine:{machine}")
-            executions = paginate(steps.list_executions, "executions", stateMachineArn=arn)
-            for execution in islice(executions, _MOST_EXECUTIONS):
-                yield from _failures(steps, execution["executionArn"])
+            executions = paginate(stepfunctions.list_executions, "executions", stateMachineArn=arn)
+            for execution in islice(executions, _MAX_EXECUTIONS):
+                yield from _read_history_errors(stepfunctions, execution["executionArn"])
 
     def _actions(self) -> Iterator[Line]:
-        logs, group = self._account.client("logs"), evidence_group(self._names.root)
-        for line in Stream(LoggedAction, STREAM, logs, group, self._clock).newest_first():
-            yield line.at, _action(line)
+        """Yield the actions that the guard recorded in its evidence log, newest first."""
+        logs, log_group = self._account.client("logs"), evidence_group(self._names.root)
+        for entry in Stream(LoggedAction, STREAM, logs, log_group, self._clock).newest_first():
+            yield entry.at, _describe_action(entry)
 
 
-def _action(line: LoggedAction) -> str:
-    """Describe an action without ``line.by``, which can be a person's name."""
-    return _joined(f"{line.action} {line.node} ({line.result})", line.detail, line.why)
+def _describe_action(entry: LoggedAction) -> str:
+    """Describe a guard action without ``entry.by``, which can be a person's name."""
+    return _join_distinct(f"{entry.action} {entry.node} ({entry.result})", entry.detail, entry.why)
 
 
-def _failures(steps: Any, execution: str) -> Iterator[Line]:
+def _read_history_errors(stepfunctions: Any, execution_arn: str) -> Iterator[Line]:
+    """Yield each error in an execution's history, with the state in which it occurred."""
     state = ""
-    history = paginate(steps.get_execution_history, "events", executionArn=execution)
+    history = paginate(stepfunctions.get_execution_history, "events", executionArn=execution_arn)
     for event in filter(None, map(read_event, history)):
         state = event.state or state
         if event.error:
-            yield event.at, _joined(state, event.error, event.cause)
+            yield event.at, _join_distinct(state, event.error, event.cause)
 
 
-def _without_ids(line: str) -> str:
-    """Reduce a structured log record to its message and location, so that retries are merged."""
+def _simplify_log_line(line: str) -> str:
+    """Reduce a JSON log record to its guard action, or its location and message. Other lines are
+    returned unchanged. Dropping the IDs lets the records of retries be merged."""
     try:
         record = json.loads(line)
         if "action" in record:
-            return _action(from_json(LoggedAction, record))
-        return _joined(record.get("location"), record["message"])
+            return _describe_action(from_json(LoggedAction, record))
+        return _join_distinct(record.get("location"), record["message"])
     except (AttributeError, KeyError, ValueError):
         return line
 
 
-def _joined(*parts: str | None) -> str:
+def _join_distinct(*parts: str | None) -> str:
+    """Join the parts with colons, skipping empty and repeated ones."""
     return ": ".join(dict.fromkeys(filter(None, parts)))

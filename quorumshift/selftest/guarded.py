@@ -1,4 +1,5 @@
-"""Installs a real guard on three services, deploys under it, and then deploys without it."""
+"""The self-test steps that install a real guard on three services, and deploy with and without
+it."""
 
 from __future__ import annotations
 
@@ -23,31 +24,35 @@ DEPLOYMENT_SECONDS = 1800.0
 """Enough for three nodes, even if only the periodic reconciler notices the deployment."""
 MESSAGE_SECONDS = 300.0
 LOCKS_SECONDS = 60.0
-"""How long ECS may take to show a change of the locks."""
-_ADDED = {
+"""How long ECS may take to report that locks were added or removed."""
+_EXTRA_SETTINGS = {
     "[raft.declared]": "empty_disk = true",
     # Nothing but our deployments may restart a node, wherever ECS has placed it.
     "[deployment]": f"node_bake_seconds = {BAKE_SECONDS}\nreplace_due_nodes = false",
 }
 
 RunCommand = Callable[[list[str], Callable[[str], None]], None]
-"""Runs a command of quorumshift in the same account. If it fails, passes its output to the callback
-and raises ``ObservationFailed``."""
+"""Runs a quorumshift command in the same account. If the command fails, this passes its output to
+the callback and raises ``ObservationFailed``."""
 
 
 def settled(draft: str, ready_container: str) -> str:
-    """Edit the file that ``init`` has drafted, as its user would."""
+    """Complete the ``quorumshift.toml`` that ``init`` drafted, as a user would.
+
+    This accepts ``init``'s guesses, names the container whose health check shows that a node is
+    ready, and adds the test's own settings.
+    """
     text = re.sub(r"(?m)^(# TO DO|guessed = true).*\n", "", draft)
     text = re.sub(r" # TO DO.*", "", text)
     text = re.sub(r"(?m)^ready_container = .*", f'ready_container = "{ready_container}"', text)
-    for table, keys in _ADDED.items():
+    for table, keys in _EXTRA_SETTINGS.items():
         text = text.replace(f"\n{table}\n", f"\n{table}\n{keys}\n", 1)
     return text
 
 
 @dataclass(frozen=True, slots=True)
 class GuardSteps:
-    """It begins with all services at rest. The caller ends after a step that fails."""
+    """Tests the guard, starting from steady services. The caller stops after a step that fails."""
 
     sandbox: Sandbox
     nodes: Nodes
@@ -57,33 +62,43 @@ class GuardSteps:
     tell: Callable[[str], None]
 
     def play(self, ready_container: str) -> Iterator[StepResult]:
-        """Run all steps, and yield the result of each."""
+        """Install the guard, deploy a good and a bad version, uninstall the guard, and deploy once
+        more as a control. Yield each step's result."""
         names = self.sandbox.names
-        first = self.observer.until_rest()
-        self._install(ready_container)
+        before_install = self.observer.until_rest()
+        self._install_guard(ready_container)
         inbox = self.diagnostics.inbox = self.sandbox.subscribe()
-        installed = self._until_locks(len(names.services))
-        yield assertions.installation(first, installed, self._locks(installed))
+        after_install = self._wait_for_lock_count(len(names.services))
+        yield assertions.installation(
+            before_install, after_install, self._count_locks(after_install)
+        )
 
-        deployed = self._deploy(Version.GOOD, installed, DEPLOYMENT_SECONDS)
-        yield assertions.good_version(installed, deployed)
+        after_deploy = self._deploy(Version.GOOD, after_install, DEPLOYMENT_SECONDS)
+        yield assertions.good_version(after_install, after_deploy)
         self.observer.until(lambda _: inbox.has(assertions.DEPLOYED), MESSAGE_SECONDS)
 
-        rolled_back = self._deploy(Version.BAD, deployed, DEPLOYMENT_SECONDS)
-        yield assertions.bad_version(deployed, rolled_back)
+        after_rollback = self._deploy(Version.BAD, after_deploy, DEPLOYMENT_SECONDS)
+        yield assertions.bad_version(after_deploy, after_rollback)
         self.observer.until(lambda _: inbox.has(assertions.ROLLED_BACK), MESSAGE_SECONDS)
         yield assertions.messages(inbox.titles)
 
         self.diagnostics.collect()  # uninstalling deletes the guard's logs
         self.tell("uninstalling the guard")
         self._run(["uninstall", "--yes", "--guard", names.root])
-        uninstalled = self._until_locks(0)
-        yield assertions.uninstallation(rolled_back, uninstalled, self._locks(uninstalled))
+        after_uninstall = self._wait_for_lock_count(0)
+        yield assertions.uninstallation(
+            after_rollback, after_uninstall, self._count_locks(after_uninstall)
+        )
 
-        last = self._deploy(Version.UNGUARDED, uninstalled, REST_SECONDS)
-        yield assertions.unguarded(uninstalled, last)
+        after_unguarded = self._deploy(Version.UNGUARDED, after_uninstall, REST_SECONDS)
+        yield assertions.unguarded(after_uninstall, after_unguarded)
 
-    def _install(self, ready_container: str) -> None:
+    def _install_guard(self, ready_container: str) -> None:
+        """Generate a configuration with ``init``, and run ``install``.
+
+        Raises ``ObservationFailed`` if cleanup couldn't delete the configured guard, because it has
+        an unexpected name or its environment protects resources from deletion.
+        """
         names = self.sandbox.names
         with tempfile.TemporaryDirectory(prefix="quorumshift-selftest-") as folder:
             file = Path(folder, "quorumshift.toml")
@@ -92,11 +107,11 @@ class GuardSteps:
             self._run(["init", "--from-service", services, "--config", str(file)])
             draft = file.read_text(encoding="utf-8")
             file.write_text(settled(draft, ready_container), encoding="utf-8")
-            drafted = load(file)
-            if drafted.names.stack != names.guard.stack or drafted.environment.is_kept:
+            configuration = load(file)
+            if configuration.names.stack != names.guard.stack or configuration.environment.is_kept:
                 raise ObservationFailed(
-                    f"`init` configured the guard {drafted.names.root} for the environment "
-                    f"{drafted.environment.name}, which the test would be unable to clean up"
+                    f"`init` configured the guard {configuration.names.root} for the environment "
+                    f"{configuration.environment.name}, which the test would be unable to clean up"
                 )
             self.tell("installing the guard with CloudFormation, which takes several minutes")
             self.sandbox.expect_guard()
@@ -104,26 +119,39 @@ class GuardSteps:
             self._run(["install", "--yes", "--config", str(file)])
 
     def _run(self, command: list[str]) -> None:
+        """Run a quorumshift command, and save its output for the report if it fails."""
+
         def save(output: str) -> None:
             for line in filter(str.strip, output.splitlines()):
                 self.diagnostics.note(f"Output of {command[0]}", line)
 
         self.run_command(command, save)
 
-    def _deploy(self, version: Version, before: Observation, seconds: float) -> Observation:
-        """Update all services at once. Wait until they rest again, or two nodes were down."""
+    def _deploy(self, version: Version, before: Observation, timeout_seconds: float) -> Observation:
+        """Deploy ``version`` to all services at once, and return the last observation.
+
+        Waits until the deployment has completed or been rolled back, two nodes have been down at
+        once since ``before``, or the timeout expires.
+        """
         self.tell(f"deploying the {version} version to all services at once")
         self.nodes.deploy(self.sandbox.names.services, version)
 
         def is_over(observation: Observation) -> bool:
-            rests = any(observation.rests_on(sound) for sound in {*Version} - {Version.BAD})
-            has_ended = rests and bool(observation.reached_by(version))
+            is_steady = any(
+                observation.rests_on(working_version)
+                for working_version in {*Version} - {Version.BAD}
+            )
+            has_ended = is_steady and bool(observation.reached_by(version))
             return has_ended or assertions.most_down(before, observation) > 1
 
-        return self.observer.until(is_over, seconds)
+        return self.observer.until(is_over, timeout_seconds)
 
-    def _until_locks(self, wanted: int) -> Observation:
-        return self.observer.until(lambda now: self._locks(now) == wanted, LOCKS_SECONDS)
+    def _wait_for_lock_count(self, expected_count: int) -> Observation:
+        """Poll until that many tasks are locked or time runs out, and return the last
+        observation."""
+        return self.observer.until(
+            lambda observation: self._count_locks(observation) == expected_count, LOCKS_SECONDS
+        )
 
-    def _locks(self, observation: Observation) -> int:
+    def _count_locks(self, observation: Observation) -> int:
         return self.nodes.count_locks([task.arn for task in observation.tasks if task.runs])

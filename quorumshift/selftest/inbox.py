@@ -1,4 +1,4 @@
-"""Receives the guard's messages, as any subscriber of its topic would."""
+"""Receives the guard's notifications through an SQS queue that subscribes to its SNS topic."""
 
 from __future__ import annotations
 
@@ -12,32 +12,34 @@ from quorumshift.adapters.aws.stepfunctions.history import seconds
 from quorumshift.domain.errors import Transient
 
 _TITLE = re.compile(r"^\S+: ([a-z ]*[a-z])")
-"""Of a subject such as ``db: rolled back: db-2 failed (TasksDoNotStart)``."""
+"""Extracts the title ``rolled back`` from a subject such as ``db: rolled back: db-2 failed
+(TasksDoNotStart)``."""
 
 
 class Inbox:
-    """``titles``: of the messages so far, such as ``rolled back``."""
+    """Collects notifications from the queue. ``titles`` holds the titles received so far."""
 
     def __init__(self, sqs: Any, url: str, tell: Callable[[str], None]) -> None:
         self._sqs = sqs
         self._url = url
-        self._tell = tell
+        self._report_progress = tell
         self.titles: set[str] = set()
         self._messages: list[tuple[float, str]] = []
 
     def has(self, title: str) -> bool:
         """Fetch new messages, and return whether one with this title has arrived."""
         with contextlib.suppress(Transient):  # the caller polls
-            self._receive()
+            self._receive_batch()
         return title in self.titles
 
     def drain(self) -> Iterator[tuple[float, str]]:
         """Yield the time and text of every notification, including those still in the queue."""
         yield from self._messages
-        while received := self._receive():
-            yield from self._messages[-received:]
+        while new_count := self._receive_batch():
+            yield from self._messages[-new_count:]
 
-    def _receive(self) -> int:
+    def _receive_batch(self) -> int:
+        """Move one batch of notifications from the queue into this inbox, and return its size."""
         response = self._sqs.receive_message(
             QueueUrl=self._url, MaxNumberOfMessages=10, WaitTimeSeconds=1
         )
@@ -45,7 +47,7 @@ class Inbox:
         for message in messages:
             body = json.loads(message["Body"])
             subject = body.get("Subject") or ""
-            self._tell(f"notification: {subject}")
+            self._report_progress(f"notification: {subject}")
             self.titles.update(_TITLE.findall(subject))
             self._messages.append((seconds(body["Timestamp"]), f"{subject} | {body['Message']}"))
             self._sqs.delete_message(QueueUrl=self._url, ReceiptHandle=message["ReceiptHandle"])

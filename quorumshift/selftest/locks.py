@@ -1,4 +1,8 @@
-"""Tries how ECS treats the one locked task of a service at 0/100. No guard takes part."""
+"""The self-test steps that check how ECS treats a locked task, without a guard.
+
+They use a 0/100 service with one task. Every revision runs the same working program,
+``Version.FIRST``. A ``refusal`` says why an ECS operation failed, and is empty on success.
+"""
 
 from __future__ import annotations
 
@@ -17,16 +21,17 @@ from quorumshift.selftest.result import StepResult
 REACTION_SECONDS = 180.0
 """How long ECS may take to act on a deployment or a rollback."""
 WATCH_SECONDS = 45.0
-"""How long a locked task is watched after ECS has begun to want it stopped."""
+"""How long to watch a locked task once ECS has a reason to stop it."""
 STOP_SECONDS = 600.0
-"""How long a released task may run on."""
+"""How long a task may keep running after it's unlocked."""
 HEALTH_SECONDS = 300.0
 """How long ECS may take to report two changes of a container's health."""
 
 
 @dataclass(frozen=True, slots=True)
 class LockSteps:
-    """Each step begins with ``service`` at rest. The caller ends after a step that fails."""
+    """Tests locks on ``service``, which is steady when each step begins. The caller stops after a
+    step that fails."""
 
     service: str
     nodes: Nodes
@@ -34,96 +39,126 @@ class LockSteps:
     tell: Callable[[str], None]
 
     def deployment(self) -> Iterator[StepResult]:
-        """Deploy against a lock, renew it, and release it."""
+        """Start a deployment while the task is locked, renew the lock, and then release it.
+
+        Yields results for the lock, the renewal, the release, and any overlap between the task and
+        its replacement.
+        """
         self.tell("locking a task and starting a deployment")
-        task, lock = self._lock()
+        task, lock = self._lock_task()
         self._deploy(toggle=True)  # for the readiness step
 
-        def stops(observation: Observation) -> bool:
+        def is_stopping(observation: Observation) -> bool:
             return not observation.task(task).runs
 
         self.observer.until(
-            lambda now: stops(now) or now.service(self.service).waits_for_lock, REACTION_SECONDS
+            lambda latest: is_stopping(latest) or latest.service(self.service).waits_for_lock,
+            REACTION_SECONDS,
         )
-        renewed = self.nodes.lock(task, MOST_MINUTES)
-        held = self.observer.until(stops, WATCH_SECONDS)
-        if stops(held):
-            yield assertions.lock(held, task, None)
+        renewed_lock = self.nodes.lock(task, MOST_MINUTES)
+        while_locked = self.observer.until(is_stopping, WATCH_SECONDS)
+        if is_stopping(while_locked):
+            yield assertions.lock(while_locked, task, None)
             return
         self.tell("unlocking the task")
         released_at = self.nodes.release(task)
-        released = self.observer.until(stops, STOP_SECONDS)
-        stopping = released.task(task).stopping
-        stop_seconds = None if stopping is None else stopping - released_at
-        yield assertions.lock(held, task, stop_seconds)
-        yield assertions.renewal(renewed.refusal, renewed.until - lock.until)
-        yield assertions.release(stop_seconds, released.at - released_at)
-        replaced = self.observer.until_rest(lambda now: now.task(task).exited is not None)
-        yield assertions.overlap(replaced.task(task), replaced.running(self.service)[0])
+        after_release = self.observer.until(is_stopping, STOP_SECONDS)
+        stopping_at = after_release.task(task).stopping
+        stop_seconds = None if stopping_at is None else stopping_at - released_at
+        yield assertions.lock(while_locked, task, stop_seconds)
+        yield assertions.renewal(renewed_lock.refusal, renewed_lock.until - lock.until)
+        yield assertions.release(stop_seconds, after_release.at - released_at)
+        after_replacement = self.observer.until_rest(
+            lambda latest: latest.task(task).exited is not None
+        )
+        yield assertions.overlap(
+            after_replacement.task(task), after_replacement.running(self.service)[0]
+        )
 
     def readiness(self) -> StepResult:
-        """Watch the health of the non-essential container that :meth:`deployment` added."""
+        """Check that ECS tracks the health of a non-essential container.
+
+        This watches the ``toggle`` container that :meth:`check_deployment` added, whose health
+        check alternates between passing and failing.
+        """
         self.tell("watching the health check of a non-essential container")
         (task,) = self.observer.until_rest().running(self.service)
         statuses: list[str] = []
 
-        def is_over(observation: Observation) -> bool:
-            current = observation.task(task.arn)
-            statuses.append(current.health.get(TOGGLE, "not running"))
-            return not current.runs or assertions.changed_both_ways(statuses)
+        def record_health_until_conclusive(observation: Observation) -> bool:
+            current_task = observation.task(task.arn)
+            statuses.append(current_task.health.get(TOGGLE, "not running"))
+            return not current_task.runs or assertions.changed_both_ways(statuses)
 
-        last = self.observer.until(is_over, HEALTH_SECONDS).task(task.arn)
-        if not last.runs:  # ECS would also stop its replacements, and disturb the later steps
-            self._redeploy()
-        return assertions.readiness(last, statuses)
+        final_task = self.observer.until(record_health_until_conclusive, HEALTH_SECONDS).task(
+            task.arn
+        )
+        if not final_task.runs:  # ECS would also stop its replacements, and disturb the later steps
+            self._reset_service()
+        return assertions.readiness(final_task, statuses)
 
     def rollback(self, *, deregistered: bool) -> Iterator[StepResult]:
-        """Have ECS roll back a deployment that waits, and see whether it still wants the task."""
+        """Have ECS roll back a deployment that a lock is blocking, and check that it keeps the old
+        task once that's unlocked. With ``deregistered``, deregister the old revision first."""
         self.tell(f"rolling back to a {'deregistered' if deregistered else 'registered'} revision")
-        task, _ = self._lock()
+        task, _ = self._lock_task()
         old_revision = self.observer.observe().service(self.service).revision
         deployment = self._deploy()
         if deregistered:
             self.nodes.deregister(old_revision)
 
-        def is_back(observation: Observation) -> bool:
+        def is_reverted(observation: Observation) -> bool:
             return observation.service(self.service).revision == old_revision
 
-        requested = self.observer.observe().at
+        requested_at = self.observer.observe().at
         refusal = self.nodes.roll_back(deployment)
-        reverted = self.observer.until(lambda now: bool(refusal) or is_back(now), REACTION_SECONDS)
-        if not refusal and not is_back(reverted):
+        after_rollback = self.observer.until(
+            lambda latest: bool(refusal) or is_reverted(latest), REACTION_SECONDS
+        )
+        if not refusal and not is_reverted(after_rollback):
             refusal = f"the old revision wasn't restored within {REACTION_SECONDS:.0f} s"
         self.nodes.release(task)
-        last = self.observer.until(
-            lambda now: bool(refusal) or now.rests_on(Version.FIRST) or not now.task(task).runs,
+        after_release = self.observer.until(
+            lambda latest: (
+                bool(refusal) or latest.rests_on(Version.FIRST) or not latest.task(task).runs
+            ),
             STOP_SECONDS,
         )
-        if not refusal and last.task(task).runs and not last.rests_on(Version.FIRST):
+        if (
+            not refusal
+            and after_release.task(task).runs
+            and not after_release.rests_on(Version.FIRST)
+        ):
             refusal = f"it was still in progress after {STOP_SECONDS:.0f} s"
         refusal = (deployment and self.nodes.rollback_failure(deployment)) or refusal
-        seconds = reverted.at - requested
-        yield assertions.rollback(last.task(task), refusal, seconds, deregistered=deregistered)
-        if refusal or not last.task(task).runs:  # ECS may be unable to start that revision
-            self._redeploy()
+        seconds = after_rollback.at - requested_at
+        yield assertions.rollback(
+            after_release.task(task), refusal, seconds, deregistered=deregistered
+        )
+        if refusal or not after_release.task(task).runs:  # ECS may be unable to start that revision
+            self._reset_service()
 
     def deletion(self) -> Iterator[StepResult]:
-        """Delete the service while its task is locked."""
+        """Delete the service while its task is locked, and check whether ECS stops the task."""
         self.tell("deleting the service while its task is locked")
-        task, _ = self._lock()
+        task, _ = self._lock_task()
         before = self.observer.observe()
         refusal = self.nodes.delete(self.service)
         after = self.observer.until(
-            lambda now: bool(refusal) or not now.task(task).runs, WATCH_SECONDS
+            lambda latest: bool(refusal) or not latest.task(task).runs, WATCH_SECONDS
         )
         yield assertions.deletion(after.task(task), refusal, after.at - before.at)
 
-    def _redeploy(self) -> None:
+    def _reset_service(self) -> None:
+        """Deploy a fresh revision without the ``toggle`` container, and wait until it's steady."""
         (revision,) = self.nodes.deploy([self.service], Version.FIRST)
-        self.observer.until_rest(lambda now: now.service(self.service).revision == revision)
+        self.observer.until_rest(lambda latest: latest.service(self.service).revision == revision)
 
-    def _lock(self) -> tuple[str, Lock]:
-        """Lock the service's task for half of the longest time, so that a renewal shows."""
+    def _lock_task(self) -> tuple[str, Lock]:
+        """Lock the service's task, and return its ARN and the lock.
+
+        The lock lasts for half the maximum time, so that a renewal visibly extends it.
+        """
         (task,) = self.observer.until_rest().running(self.service)
         lock = self.nodes.lock(task.arn, MOST_MINUTES // 2)
         if lock.refusal:
@@ -134,20 +169,25 @@ class LockSteps:
         return task.arn, lock
 
     def _deploy(self, *, toggle: bool = False) -> str:
-        """Start a deployment, wait until ECS shows it, and return its ARN. That is empty if the
-        deployment has not waited, and is over already."""
-        earlier = self.nodes.running_deployments(self.service)
+        """Deploy a new revision, wait until ECS reports the deployment, and return its ARN.
+
+        Returns an empty string if the deployment finished before a poll saw it in progress.
+        ``toggle`` adds the container that :meth:`check_readiness` watches.
+        """
+        earlier_deployments = self.nodes.running_deployments(self.service)
         (revision,) = self.nodes.deploy([self.service], Version.FIRST, toggle=toggle)
 
         deployment = ""
 
-        def shows(observation: Observation) -> bool:
+        def is_visible(observation: Observation) -> bool:
             nonlocal deployment
-            deployment = deployment or self.nodes.deployment_since(self.service, earlier)
+            deployment = deployment or self.nodes.deployment_since(
+                self.service, earlier_deployments
+            )
             service = observation.service(self.service)
             return service.revision == revision and (service.completed or bool(deployment))
 
-        if not shows(self.observer.until(shows, REACTION_SECONDS)):
+        if not is_visible(self.observer.until(is_visible, REACTION_SECONDS)):
             raise ObservationFailed(
                 f"ECS didn't start a deployment of {self.service} within {REACTION_SECONDS:.0f} s; "
                 "run the test again"

@@ -9,19 +9,25 @@ from dataclasses import dataclass
 from quorumshift.names import Names
 
 PREFIX = "qs-selftest-"
-"""Short, because a guard's name may have 25 characters."""
+"""The prefix of every resource name. It's short because a guard's name is limited to 25
+characters."""
 TAG, QUICK, FULL = "quorumshift-selftest", "quick", "full"
 """The tag that marks a cluster or a security group as ours, and its values. A blue/green test
 uses its engine's name as the value."""
 PATTERN = re.compile(rf"{PREFIX}[a-z]{{8}}")
 _LETTERS = "bcdfghjkmnpqrstvwxz"
-"""No digits: ``init`` takes them off the end of the services' common name."""
+"""The alphabet for the random suffix. It has no digits, because ``init`` strips trailing digits
+from the services' common name."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunNames:
-    """``root``: the name of the ECS cluster, the security group and the guard.
-    ``engine``: the blue/green engine to test, or empty."""
+    """The resource names and mode of one self-test run.
+
+    ``root``: the name of the ECS cluster, the security group and the guard.
+    ``quick``: whether the run uses ``--quick``, which tests locks without a guard.
+    ``engine``: the blue/green engine to test, or empty for rolling deployments.
+    """
 
     root: str
     quick: bool
@@ -29,7 +35,7 @@ class RunNames:
 
     @classmethod
     def new(cls, *, quick: bool, engine: str = "") -> RunNames:
-        """Draw the names of a new run."""
+        """Generate random names for a new run."""
         return cls(PREFIX + "".join(secrets.choice(_LETTERS) for _ in range(8)), quick, engine)
 
     @classmethod
@@ -44,13 +50,13 @@ class RunNames:
 
     @property
     def services(self) -> tuple[str, ...]:
-        """The ECS services. Each has a family and a schedule of the same name."""
+        """The ECS services' names, which their task definition families and schedules share."""
         numbers = (1, 2, 3) if self.has_guard else (1,)
         return tuple(f"{self.root}-{number}" for number in numbers)
 
     @property
     def kind(self) -> str:
-        """The value of ``TAG``."""
+        """The run's mode, as stored in ``TAG``: an engine's name, ``quick`` or ``full``."""
         return self.engine or (QUICK if self.quick else FULL)
 
     @property
@@ -60,7 +66,8 @@ class RunNames:
 
     @property
     def schedule_role(self) -> str:
-        """The role with which the schedules scale the services to zero."""
+        """The role that EventBridge Scheduler uses to scale the services to zero at the time
+        limit."""
         return f"{self.root}-time-limit"
 
     @property

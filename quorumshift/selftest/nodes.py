@@ -1,4 +1,4 @@
-"""Changes the sandbox's services and tasks, with the plain calls of ECS that any tool makes."""
+"""Changes the self-test's services and tasks, using the same ECS calls as any deployment tool."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from quorumshift.selftest.observation import Version
 from quorumshift.selftest.observer import answered_at
 from quorumshift.selftest.program import Program
 
-_ANSWERS = (
+_REFUSAL_CODES = (
     "ClientException",
     "ConflictException",
     "InvalidParameterException",
     "UnsupportedFeatureException",
 )
-"""The errors that say how ECS behaves. Any other, such as an expired login, ends the test."""
+"""The errors that count as test results. Any other, such as an expired login, ends the test."""
 
 
 class Lock(NamedTuple):
-    """When a lock ends, in epoch seconds; or why ECS has refused it."""
+    """The result of a lock request: the expiry in epoch seconds, or the reason that ECS refused."""
 
     until: float = 0.0
     refusal: str = ""
 
 
 class Nodes:
-    """The services of one cluster."""
+    """Controls the test's nodes, each of which is an ECS service with one task."""
 
     def __init__(self, ecs: Any, cluster: str, program: Program, clock: Clock) -> None:
         self._ecs = ecs
@@ -40,7 +40,8 @@ class Nodes:
         self._clock = clock
 
     def register(self, service: str, version: Version, *, toggle: bool = False) -> str:
-        """Register a revision, and return its ARN."""
+        """Register a revision that runs ``version``, and return its ARN. ``toggle`` adds a
+        container whose health check alternates between passing and failing."""
         definition = self._program.definition(service, version, toggle=toggle)
         response = self._ecs.register_task_definition(**definition)
         return str(response["taskDefinition"]["taskDefinitionArn"])
@@ -52,7 +53,7 @@ class Nodes:
     def deploy(
         self, services: Sequence[str], version: Version, *, toggle: bool = False
     ) -> list[str]:
-        """Update all these services at once, and return their new revisions."""
+        """Deploy ``version`` to all these services at once, and return the new revisions' ARNs."""
         revisions = [self.register(service, version, toggle=toggle) for service in services]
         for service, arn in zip(services, revisions, strict=True):
             self._ecs.update_service(cluster=self._cluster, service=service, taskDefinition=arn)
@@ -68,58 +69,65 @@ class Nodes:
         return Lock(until=response["protectedTasks"][0]["expirationDate"].timestamp())
 
     def release(self, task: str) -> float:
-        """End a task's protection, and return when. Raises ``ObservationFailed``."""
+        """Remove a task's protection, and return the time of ECS's response.
+
+        Raises ``ObservationFailed`` if ECS refuses, unless the task is already stopping.
+        """
         response = self._ecs.update_task_protection(
             cluster=self._cluster, tasks=[task], protectionEnabled=False
         )
         for failure in response.get("failures", ()):
             if failure["reason"] != "TASK_STOPPING_OR_STOPPED":
-                why = failure["reason"]
-                raise ObservationFailed(f"ECS refused to unlock a task: {why}")
+                reason = failure["reason"]
+                raise ObservationFailed(f"ECS refused to unlock a task: {reason}")
         return answered_at(response, self._clock)
 
     def count_locks(self, tasks: Sequence[str]) -> int:
-        """Count those of the tasks that ECS calls protected."""
+        """Count how many of these tasks ECS reports as protected."""
         if not tasks:
             return 0
         response = self._ecs.get_task_protection(cluster=self._cluster, tasks=list(tasks))
         return sum(task["protectionEnabled"] for task in response["protectedTasks"])
 
-    def deployment_since(self, service: str, earlier: Sequence[str]) -> str:
-        """Return a running service deployment that is not among ``earlier``; empty: none."""
-        return next((arn for arn in self.running_deployments(service) if arn not in earlier), "")
+    def deployment_since(self, service: str, earlier_arns: Sequence[str]) -> str:
+        """Return the ARN of a running deployment that isn't in ``earlier_arns``, or an empty
+        string."""
+        return next(
+            (arn for arn in self.running_deployments(service) if arn not in earlier_arns), ""
+        )
 
     def running_deployments(self, service: str) -> list[str]:
         """List the ARNs of a service's deployments that are in progress."""
         response = self._ecs.list_service_deployments(
             cluster=self._cluster, service=service, status=["IN_PROGRESS"]
         )
-        return [listed["serviceDeploymentArn"] for listed in response["serviceDeployments"]]
+        return [summary["serviceDeploymentArn"] for summary in response["serviceDeployments"]]
 
     def roll_back(self, deployment: str) -> str:
-        """Have ECS roll a deployment back. Returns why it refuses; empty: it does not."""
+        """Request a rollback. Return why ECS refused, or an empty string if it accepted."""
         stop = self._ecs.stop_service_deployment
-        return _refusal(lambda: stop(serviceDeploymentArn=deployment, stopType="ROLLBACK"))
+        return _catch_refusal(lambda: stop(serviceDeploymentArn=deployment, stopType="ROLLBACK"))
 
     def rollback_failure(self, deployment: str) -> str:
         """Return why a rollback failed after ECS had accepted it, or empty if it hasn't failed."""
         response = self._ecs.describe_service_deployments(serviceDeploymentArns=[deployment])
-        for described in response["serviceDeployments"]:
-            if described["status"] == "ROLLBACK_FAILED":
-                return f"ROLLBACK_FAILED ({described.get('statusReason') or 'no reason given'})"
+        for details in response["serviceDeployments"]:
+            if details["status"] == "ROLLBACK_FAILED":
+                return f"ROLLBACK_FAILED ({details.get('statusReason') or 'no reason given'})"
         return ""
 
     def delete(self, service: str) -> str:
-        """Delete a service. Returns why ECS refuses; empty: it does not."""
+        """Force-delete a service. Return why ECS refused, or an empty string if it accepted."""
         delete = self._ecs.delete_service
-        return _refusal(lambda: delete(cluster=self._cluster, service=service, force=True))
+        return _catch_refusal(lambda: delete(cluster=self._cluster, service=service, force=True))
 
 
-def _refusal(call: Callable[[], object]) -> str:
+def _catch_refusal(call: Callable[[], object]) -> str:
+    """Make an ECS call. Return the error message if ECS refuses, or an empty string on success."""
     try:
         call()
     except ClientError as error:
-        if aws_error_code(error) not in _ANSWERS:
+        if aws_error_code(error) not in _REFUSAL_CODES:
             raise
         return aws_error_message(error).rstrip(".")
     return ""

@@ -1,4 +1,4 @@
-"""What ECS says of the sandbox at one moment. All times are ECS's, in epoch seconds."""
+"""A snapshot of the self-test's ECS services and tasks. Times come from ECS, in epoch seconds."""
 
 from __future__ import annotations
 
@@ -8,7 +8,12 @@ from enum import StrEnum
 
 
 class Version(StrEnum):
-    """What a revision runs. It is a variable of the container, so a pinned copy has it too."""
+    """The version of the test program that a revision runs. It's stored in an environment variable,
+    so it survives when the guard copies a revision to pin its image.
+
+    The services start on ``FIRST``. ``GOOD`` and ``BAD`` are deployed with the guard installed, and
+    ``UNGUARDED`` after it's removed. ``BAD`` exits on startup, and the others all work.
+    """
 
     FIRST = "first"
     GOOD = "good"
@@ -18,8 +23,12 @@ class Version(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """One task. ``stopping``: when it began to stop. ``exited``: when its container had ended.
-    ``health``: the ``healthStatus`` of each running container, by name."""
+    """One ECS task. Each timestamp is ``None`` until its event has happened.
+
+    ``stopping``: when the task began to stop.
+    ``exited``: when its essential container exited.
+    ``health``: the ``healthStatus`` of each running container, by name.
+    """
 
     arn: str
     service: str
@@ -34,11 +43,11 @@ class Task:
 
     @property
     def runs(self) -> bool:
-        """Whether it has started, and has not begun to stop."""
+        """Whether the task has started, and hasn't begun to stop."""
         return self.started is not None and self.stopping is None
 
     def is_up_at(self, moment: float) -> bool:
-        """Whether it served then. The bad version never does."""
+        """Whether the task was running at ``moment``. The bad version never counts as up."""
         if self.version is Version.BAD or self.started is None:
             return False
         return self.started <= moment and (self.stopping is None or moment < self.stopping)
@@ -46,11 +55,12 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """One service, by its primary deployment.
+    """One ECS service, described by its primary deployment.
 
-    ``deployed``: when that was created. ``completed``: it has ended, and no other is left.
-    ``waits_for_lock``: an event since then names a protected task.
-    ``lacked_capacity``: when an event last reported missing capacity, or 0.
+    ``deployed_at``: when that deployment was created.
+    ``completed``: whether it has completed, and is the only deployment left.
+    ``waits_for_lock``: whether a service event since ``deployed_at`` mentions a protected task.
+    ``lacked_capacity_at``: when an event last reported missing capacity, or 0 if none has.
     """
 
     name: str
@@ -65,7 +75,8 @@ class Service:
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """``tasks``: all that the sandbox has ever had."""
+    """The test's services at the time ``at``, and every task seen so far, including stopped
+    ones."""
 
     at: float
     services: tuple[Service, ...]
@@ -80,7 +91,7 @@ class Observation:
         return next(task for task in self.tasks if task.arn == arn)
 
     def running(self, service: str) -> list[Task]:
-        """List the tasks that run in a service."""
+        """List the named service's tasks that have started and aren't stopping."""
         return [task for task in self.tasks if task.service == service and task.runs]
 
     def reached_by(self, version: Version) -> set[str]:
@@ -88,7 +99,8 @@ class Observation:
         return {task.service for task in self.tasks if task.version is version}
 
     def rests_on(self, version: Version) -> bool:
-        """Whether each service runs one task of this version, and deploys nothing."""
+        """Whether every service has finished deploying ``version``, and runs exactly one task of
+        it."""
         return all(
             service.completed
             and service.version is version

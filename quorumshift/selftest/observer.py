@@ -1,4 +1,4 @@
-"""Polls ECS for the sandbox's services and tasks, and shows each change of a task."""
+"""Polls ECS for the self-test's services and tasks, and reports when a task starts or stops."""
 
 from __future__ import annotations
 
@@ -18,33 +18,39 @@ from quorumshift.selftest.program import VARIABLE
 PAUSE_SECONDS = 5.0
 REST_SECONDS = 600.0
 """How long ECS may take to start a task and to complete its deployment."""
-_MOST_FAILED_STARTS = 3
-_MOST_DESCRIBED = 100
-_UNREACHABLE_SECONDS = 120.0
+_MAX_FAILED_STARTS_PER_SERVICE = 3
+_MAX_TASKS_PER_DESCRIBE = 100
+_MAX_OUTAGE_SECONDS = 120.0
 _REMINDER_SECONDS = 60.0
 
 
 def answered_at(response: Mapping[str, Any], clock: Clock) -> float:
-    """Return when AWS answered, by its own clock if it says so. Ours may be minutes off."""
+    """Return the time in an AWS response's Date header. The local clock is only a fallback, because
+    it may be minutes off."""
     date = response["ResponseMetadata"]["HTTPHeaders"].get("date")
     return parsedate_to_datetime(date).timestamp() if date else clock.now()
 
 
-def describe_tasks(ecs: Any, cluster: str, also: set[str]) -> list[dict[str, Any]]:
-    """Describe all tasks that ECS lists in a cluster, and ``also`` these."""
-    arns = set(also)
+def describe_tasks(ecs: Any, cluster: str, extra_arns: set[str]) -> list[dict[str, Any]]:
+    """Describe the running and stopped tasks that ECS lists in a cluster, plus ``extra_arns``."""
+    arns = set(extra_arns)
     for status in ("RUNNING", "STOPPED"):
         arns.update(paginate(ecs.list_tasks, "taskArns", cluster=cluster, desiredStatus=status))
     return [
         task
-        for some in chunks(sorted(arns), _MOST_DESCRIBED)
-        for task in ecs.describe_tasks(cluster=cluster, tasks=some)["tasks"]
+        for batch in chunks(sorted(arns), _MAX_TASKS_PER_DESCRIBE)
+        for task in ecs.describe_tasks(cluster=cluster, tasks=batch)["tasks"]
     ]
 
 
 class Observer:
-    """``ends_at``: when the sandbox's time is over, after which nothing may be judged.
-    ``tasks``: by ARN; ECS itself may forget a stopped one after an hour."""
+    """Observes the services of one self-test run.
+
+    ``names``: the run's resource names. ``names.engine`` is set only in a blue/green test.
+    ``ends_at``: the test's time limit. The services are then scaled to zero, so later observations
+    must not be graded.
+    ``tasks``: every task seen so far, by ARN. ECS may forget a stopped task after an hour.
+    """
 
     def __init__(
         self, ecs: Any, names: RunNames, ends_at: float, clock: Clock, tell: Callable[[str], None]
@@ -53,16 +59,17 @@ class Observer:
         self._names = names
         self._ends_at = ends_at
         self._clock = clock
-        self._tell = tell
+        self._report_progress = tell
         self._versions: dict[str, Version] = {}
         self.tasks: dict[str, Task] = {}
 
     def observe(self) -> Observation:
-        """Read the services and tasks, through a short outage. Raises ``ObservationFailed``."""
-        deadline = self._clock.now() + _UNREACHABLE_SECONDS
+        """Read the services and tasks, retrying during a short outage. Raises ``ObservationFailed``
+        once the test has reached its time limit."""
+        deadline = self._clock.now() + _MAX_OUTAGE_SECONDS
         while self._clock.now() < self._ends_at:
             try:
-                return self._read()
+                return self._read_observation()
             except Transient:
                 if self._clock.now() > deadline:
                     raise
@@ -71,94 +78,118 @@ class Observer:
             "the test reached its time limit; run it again, and keep this machine awake"
         )
 
-    def until(self, is_over: Callable[[Observation], bool], seconds: float) -> Observation:
-        """Return the first observation that ``is_over``, or the last one after ``seconds``."""
-        reminded = self._clock.now()
-        deadline = reminded + seconds
-        while not is_over(observation := self.observe()) and self._clock.now() < deadline:
-            if self._clock.now() > reminded + _REMINDER_SECONDS:
-                reminded = self._clock.now()
-                self._tell(f"still waiting ({deadline - reminded:.0f} s until timeout)")
+    def until(self, condition: Callable[[Observation], bool], seconds: float) -> Observation:
+        """Poll until ``condition`` is true or ``seconds`` have passed, and return the last
+        observation."""
+        last_reminder_at = self._clock.now()
+        deadline = last_reminder_at + seconds
+        while not condition(observation := self.observe()) and self._clock.now() < deadline:
+            if self._clock.now() > last_reminder_at + _REMINDER_SECONDS:
+                last_reminder_at = self._clock.now()
+                self._report_progress(
+                    f"still waiting ({deadline - last_reminder_at:.0f} s until timeout)"
+                )
             self._clock.sleep(PAUSE_SECONDS)
         return observation
 
-    def until_rest(self, also: Callable[[Observation], bool] = lambda _: True) -> Observation:
-        """Wait until each service rests on the first version. Raises ``ObservationFailed``."""
-        earlier = {task.arn for task in self.tasks.values() if task.started or task.stopping}
+    def until_rest(
+        self, extra_condition: Callable[[Observation], bool] = lambda _: True
+    ) -> Observation:
+        """Wait until every service is steady on the initial version, and ``extra_condition`` is
+        true.
 
-        def rests(observation: Observation) -> bool:
-            return observation.rests_on(Version.FIRST) and also(observation)
+        Raises ``ObservationFailed`` on timeout, or sooner if new tasks keep stopping.
+        """
+        earlier_arns = {task.arn for task in self.tasks.values() if task.started or task.stopping}
 
-        def failed(observation: Observation) -> list[Task]:
-            return [task for task in observation.tasks if task.stopping and task.arn not in earlier]
+        def is_steady(observation: Observation) -> bool:
+            return observation.rests_on(Version.FIRST) and extra_condition(observation)
 
-        most = _MOST_FAILED_STARTS * len(self._names.services)
-        last = self.until(lambda now: rests(now) or len(failed(now)) >= most, REST_SECONDS)
-        if rests(last):
-            return last
-        reasons = [task.stop_reason for task in failed(last)]
-        reasons += [service.last_event for service in last.services if not service.completed]
+        def list_failed_tasks(observation: Observation) -> list[Task]:
+            return [
+                task for task in observation.tasks if task.stopping and task.arn not in earlier_arns
+            ]
+
+        max_failures = _MAX_FAILED_STARTS_PER_SERVICE * len(self._names.services)
+        final_observation = self.until(
+            lambda latest: is_steady(latest) or len(list_failed_tasks(latest)) >= max_failures,
+            REST_SECONDS,
+        )
+        if is_steady(final_observation):
+            return final_observation
+        reasons = [task.stop_reason for task in list_failed_tasks(final_observation)]
+        reasons += [
+            service.last_event for service in final_observation.services if not service.completed
+        ]
         raise ObservationFailed(
             "the test's tasks didn't start or didn't stay running. ECS reports: "
             + next(filter(None, reasons), "no reason")
         )
 
-    def _read(self) -> Observation:
+    def _read_observation(self) -> Observation:
+        """Read the services and tasks once, and update ``tasks``. A known task is described until
+        it exits, even if ECS doesn't list it."""
         cluster, names = self._names.root, self._names.services
         response = self._ecs.describe_services(cluster=cluster, services=list(names))
         if len(response["services"]) < len(names):
             raise Transient(f"ECS didn't return all services of the cluster {cluster}; try again")
-        unfinished = {task.arn for task in self.tasks.values() if task.exited is None}
-        for described in describe_tasks(self._ecs, cluster, unfinished):
-            self._remember(self._task(described))
-        services = tuple(map(self._service, response["services"]))
+        unfinished_arns = {task.arn for task in self.tasks.values() if task.exited is None}
+        for details in describe_tasks(self._ecs, cluster, unfinished_arns):
+            self._record_task(self._task(details))
+        services = tuple(map(self._parse_service, response["services"]))
         return Observation(answered_at(response, self._clock), services, tuple(self.tasks.values()))
 
-    def _remember(self, task: Task) -> None:
-        known = self.tasks.get(task.arn, Task(task.arn, task.service, task.version))
-        if (known.started and not task.started) or (known.stopping and not task.stopping):
+    def _record_task(self, task: Task) -> None:
+        """Store a task's latest state, and tell the user if it has started or begun to stop."""
+        previous = self.tasks.get(task.arn, Task(task.arn, task.service, task.version))
+        if (previous.started and not task.started) or (previous.stopping and not task.stopping):
             return  # a stale read
         self.tasks[task.arn] = task
         if self._names.engine:
             return  # the probes report their own progress
         node = f"node {self._names.services.index(task.service) + 1}"
-        if task.started and not known.started:
-            self._tell(f"{node}: task started ({task.version} version)")
-        if task.stopping and not known.stopping:
-            self._tell(f"{node}: task stopping ({task.version} version)")
+        if task.started and not previous.started:
+            self._report_progress(f"{node}: task started ({task.version} version)")
+        if task.stopping and not previous.stopping:
+            self._report_progress(f"{node}: task stopping ({task.version} version)")
 
-    def _task(self, described: Mapping[str, Any]) -> Task:
+    def _task(self, details: Mapping[str, Any]) -> Task:
+        """Build a ``Task`` from an entry in a DescribeTasks response."""
+
         def earliest(*keys: str) -> float | None:
-            times: list[float] = [described[key].timestamp() for key in keys if key in described]
+            times: list[float] = [details[key].timestamp() for key in keys if key in details]
             return min(times, default=None)
 
         return Task(
-            arn=described["taskArn"],
+            arn=details["taskArn"],
             # Each service has a family of the same name.
-            service=arn_suffix(described["taskDefinitionArn"]).partition(":")[0],
-            version=self._version(described["taskDefinitionArn"]),
+            service=arn_suffix(details["taskDefinitionArn"]).partition(":")[0],
+            version=self._fetch_version(details["taskDefinitionArn"]),
             started=earliest("startedAt"),
             stopping=earliest("stoppingAt", "executionStoppedAt", "stoppedAt"),
             exited=earliest("executionStoppedAt", "stoppedAt"),
-            stop_code=described.get("stopCode", ""),
-            stop_reason=described.get("stoppedReason", ""),
+            stop_code=details.get("stopCode", ""),
+            stop_reason=details.get("stoppedReason", ""),
             created=earliest("createdAt"),
             health={
                 container["name"]: container.get("healthStatus", "UNKNOWN")
-                for container in described.get("containers", ())
+                for container in details.get("containers", ())
                 if container.get("lastStatus") == "RUNNING"
             },
         )
 
-    def _service(self, described: Mapping[str, Any]) -> Service:
-        deployments, events = described.get("deployments", ()), described.get("events", ())
-        # A deleted service has no deployment.
-        primary = {each["status"]: each for each in deployments}.get("PRIMARY", described)
-        unplaced = [event for event in events if NO_CAPACITY.search(event["message"])]
+    def _parse_service(self, details: Mapping[str, Any]) -> Service:
+        """Build a ``Service`` from an entry in a DescribeServices response."""
+        deployments, events = details.get("deployments", ()), details.get("events", ())
+        # A deleted service has no deployment, so fall back to the service's own fields.
+        primary = {deployment["status"]: deployment for deployment in deployments}.get(
+            "PRIMARY", details
+        )
+        capacity_events = [event for event in events if NO_CAPACITY.search(event["message"])]
         return Service(
-            name=described["serviceName"],
+            name=details["serviceName"],
             revision=primary["taskDefinition"],
-            version=self._version(primary["taskDefinition"]),
+            version=self._fetch_version(primary["taskDefinition"]),
             deployed=primary["createdAt"].timestamp(),
             completed=len(deployments) == 1 and primary.get("rolloutState") == "COMPLETED",
             waits_for_lock=any(
@@ -167,10 +198,13 @@ class Observer:
                 if event["createdAt"] >= primary["createdAt"]
             ),
             last_event=events[0]["message"] if events else "",
-            lacked_capacity=max((event["createdAt"].timestamp() for event in unplaced), default=0),
+            lacked_capacity=max(
+                (event["createdAt"].timestamp() for event in capacity_events), default=0
+            ),
         )
 
-    def _version(self, revision: str) -> Version:
+    def _fetch_version(self, revision: str) -> Version:
+        """Read the test program's version from a revision's environment variables, and cache it."""
         if self._names.engine:
             return Version.FIRST  # the probes redeploy the same revision
         if revision not in self._versions:

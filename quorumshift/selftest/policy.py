@@ -1,4 +1,8 @@
-"""Writes the IAM policy for ``selftest``: that for installing its guard, and its own calls."""
+"""Builds the IAM policy for ``selftest``, which covers installing a guard and the test's own calls.
+
+``allow`` takes space-separated actions that share the first one's service prefix. ``arns.of``
+returns one ARN for each value, which it substitutes for ``{}`` in the pattern.
+"""
 
 from __future__ import annotations
 
@@ -18,64 +22,76 @@ _ANY_RUN = f"{PREFIX}*"
 
 
 def selftest_policy(prefix: str) -> Json:
-    """Return the policy for any run. ``prefix``: any ARN of the account and region."""
-    configuration = _example_guard()
-    installing = Policies(configuration, prefix).of(INSTALL)
+    """Return a policy that allows any self-test run. ``prefix`` is any ARN in the target account
+    and region."""
+    configuration = _build_example_config()
+    install_policy = Policies(configuration, prefix).of(INSTALL)
     statements = [
-        statement | {"Resource": _for_any_run(statement["Resource"])}
-        for statement in installing["Statement"]
-        # Those with a condition spare other services of the cluster, and ours has none.
+        statement | {"Resource": _widen_to_any_run(statement["Resource"])}
+        for statement in install_policy["Statement"]
+        # Conditional statements protect an ECS cluster's other services, and the test's has none.
         if "Condition" not in statement
     ]
-    return installing | {"Statement": [*statements, *_own(GuardArns(configuration, prefix))]}
+    return install_policy | {
+        "Statement": [*statements, *_build_sandbox_statements(GuardArns(configuration, prefix))]
+    }
 
 
-def _for_any_run(resources: list[str]) -> list[str]:
-    """Widen ARNs to all names with our prefix. That covers our roles, schedules and queue too."""
+def _widen_to_any_run(resources: list[str]) -> list[str]:
+    """Widen the example guard's ARNs to match every name with the self-test prefix. The wildcard
+    also covers the test's own roles, schedules and queue."""
     return list(dict.fromkeys(re.sub(f"{PREFIX}.*", _ANY_RUN, arn) for arn in resources))
 
 
-def _own(arns: GuardArns) -> Iterator[Json]:
-    kinds = ("cluster", "service", "service-deployment", "task", "task-definition")
+def _build_sandbox_statements(arns: GuardArns) -> Iterator[Json]:
+    """Yield the statements for managing the test's own resources, such as its ECS services and
+    security groups."""
+    resource_types = ("cluster", "service", "service-deployment", "task", "task-definition")
     yield allow(
         "ecs:CreateCluster DeleteCluster CreateService UpdateService DeleteService "
         "StopServiceDeployment StopTask UpdateTaskProtection RegisterTaskDefinition "
         "DeleteTaskDefinitions TagResource UntagResource",
-        arns.of("ecs", f"{{}}/{_ANY_RUN}", *kinds),
+        arns.of("ecs", f"{{}}/{_ANY_RUN}", *resource_types),
     )
-    yield allow("ecs:DeregisterTaskDefinition", ["*"])  # it takes no resource
-    linked = ["ecs.amazonaws.com", "elasticloadbalancing.amazonaws.com"]
+    yield allow("ecs:DeregisterTaskDefinition", ["*"])  # can't be limited to a resource
+    linked_services = ["ecs.amazonaws.com", "elasticloadbalancing.amazonaws.com"]
     yield allow(
-        "iam:CreateServiceLinkedRole", ["*"], {"StringEquals": {"iam:AWSServiceName": linked}}
+        "iam:CreateServiceLinkedRole",
+        ["*"],
+        {"StringEquals": {"iam:AWSServiceName": linked_services}},
     )
     groups = arns.of("ec2", "security-group/{}", "*")
     yield allow("ec2:CreateSecurityGroup", groups + arns.of("ec2", "vpc/{}", "*"))
     when_created = {"StringEquals": {"ec2:CreateAction": "CreateSecurityGroup"}}
     yield allow("ec2:CreateTags", groups, when_created)
-    ours = {"StringEquals": {f"aws:ResourceTag/{TAG}": [QUICK, FULL, *registry.ENGINES]}}
-    yield allow("ec2:DeleteSecurityGroup AuthorizeSecurityGroupIngress", groups, ours)
+    has_selftest_tag = {
+        "StringEquals": {f"aws:ResourceTag/{TAG}": [QUICK, FULL, *registry.ENGINES]}
+    }
+    yield allow("ec2:DeleteSecurityGroup AuthorizeSecurityGroupIngress", groups, has_selftest_tag)
     rules = arns.of("ec2", "security-group-rule/{}", "*")
     yield allow("ec2:AuthorizeSecurityGroupIngress", rules)  # its group must be allowed too
-    yield from _for_blue_green(arns)
+    yield from _build_blue_green_statements(arns)
 
 
-def _for_blue_green(arns: GuardArns) -> Iterator[Json]:
-    kinds = ("loadbalancer/app", "listener/app", "targetgroup")
+def _build_blue_green_statements(arns: GuardArns) -> Iterator[Json]:
+    """Yield the statements for a blue/green test's load balancer and CodeDeploy application."""
+    resource_types = ("loadbalancer/app", "listener/app", "targetgroup")
     yield allow(
         "elasticloadbalancing:Create* Delete* ModifyTargetGroupAttributes",
-        arns.of("elasticloadbalancing", f"{{}}/{_ANY_RUN}", *kinds),
+        arns.of("elasticloadbalancing", f"{{}}/{_ANY_RUN}", *resource_types),
     )
     # Elastic Load Balancing makes these calls as the caller when it creates a load balancer.
     yield allow("ec2:DescribeAccountAttributes DescribeInternetGateways", ["*"])
-    ours = arns.of("codedeploy", f"{{}}:{_ANY_RUN}", "application", "deploymentgroup")
-    yield allow("codedeploy:*", ours)
+    codedeploy_arns = arns.of("codedeploy", f"{{}}:{_ANY_RUN}", "application", "deploymentgroup")
+    yield allow("codedeploy:*", codedeploy_arns)
     # IAM's reference lists no resource type for this action, although CodeDeploy's guide does.
     yield allow("codedeploy:StopDeployment", ["*"])
     yield allow("codedeploy:GetDeploymentConfig", arns.of("codedeploy", "deploymentconfig:{}", "*"))
 
 
-def _example_guard() -> Configuration:
-    """Return a configuration with the same resources as the one that ``init`` drafts for a run."""
+def _build_example_config() -> Configuration:
+    """Return a configuration with the same resources as the one that ``init`` drafts for a run.
+    It's used only to derive the install policy, so its IDs are placeholders."""
     names = RunNames(f"{PREFIX}example", quick=False)
     tables = {
         "format": FORMAT,

@@ -1,4 +1,4 @@
-"""Defines what a node runs: a shell that sleeps, and opens no port."""
+"""Defines what a self-test node runs: a shell that sleeps, and opens no port."""
 
 from __future__ import annotations
 
@@ -8,28 +8,36 @@ from typing import Any
 from quorumshift.selftest.observation import Version
 
 VARIABLE = "SELFTEST_VERSION"
-_IS_SOUND = f'test "${VARIABLE}" != {Version.BAD.value}'
-"""``init`` takes no check for ``ready`` that cannot fail."""
+_HEALTH_CHECK = f'test "${VARIABLE}" != {Version.BAD.value}'
+"""Fails only for the bad version. ``init`` doesn't accept a readiness check that can never fail."""
 SHUTDOWN_SECONDS = 20
-"""A node takes so long to stop, as a server would. Otherwise no overlap could show."""
+"""How long a node takes to stop, like a real server. Without this delay, the test couldn't detect
+an overlap between a task and its replacement."""
 NODE, READY, TOGGLE = "node", "ready", "toggle"
 """The containers. ``ready`` is a non-essential one, like those of the Valkey and MongoDB presets.
 ``toggle`` is too, but its health check alternates between passing and failing."""
 TOGGLE_SECONDS = 40
-"""Longer than two failed checks plus the 20 seconds between the ECS agent's health reports
-(aws/amazon-ecs-agent#1141)."""
+"""How long the ``toggle`` check passes or fails at a time. This is longer than two failed checks
+plus the 20 seconds between the ECS agent's health reports (aws/amazon-ecs-agent#1141)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """``exits_at``: when each task ends by itself, locked or not, in epoch seconds."""
+    """Builds the nodes' task definitions.
+
+    ``exits_at``: when every task exits automatically, even if it's locked, in epoch seconds.
+    """
 
     image: str
     exits_at: float
     execution_role: str = ""
 
     def script(self, version: Version) -> str:
-        """Return the shell's script. A shell runs a trap during ``wait``, but not ``sleep``."""
+        """Return a shell script that sleeps until ``exits_at``, or fails at once for the bad
+        version.
+
+        It sleeps in the background, because a shell runs a trap during ``wait`` but not ``sleep``.
+        """
         if version is Version.BAD:
             return "exit 1"
         return (
@@ -39,7 +47,8 @@ class Program:
         )
 
     def definition(self, family: str, version: Version, *, toggle: bool = False) -> dict[str, Any]:
-        """Return the parameters of RegisterTaskDefinition."""
+        """Return the parameters for RegisterTaskDefinition. ``toggle`` adds the ``TOGGLE``
+        container."""
         container = {
             "name": NODE,
             "image": self.image,
@@ -47,13 +56,13 @@ class Program:
             "entryPoint": ["sh", "-c"],
             "command": [self.script(version)],
             "environment": [{"name": VARIABLE, "value": version.value}],
-            "healthCheck": {"command": ["CMD-SHELL", _IS_SOUND], "interval": 5, "retries": 3},
+            "healthCheck": {"command": ["CMD-SHELL", _HEALTH_CHECK], "interval": 5, "retries": 3},
             "stopTimeout": 120,
         }
-        containers = [container, self._sidecar(READY, _IS_SOUND, version)]
+        containers = [container, self._build_sidecar(READY, _HEALTH_CHECK, version)]
         if toggle:
             check = f"test $(($(date +%s) / {TOGGLE_SECONDS} % 2)) = 0"
-            containers.append(self._sidecar(TOGGLE, check, version))
+            containers.append(self._build_sidecar(TOGGLE, check, version))
         return {
             "family": family,
             "networkMode": "awsvpc",
@@ -64,8 +73,9 @@ class Program:
             **({"executionRoleArn": self.execution_role} if self.execution_role else {}),
         }
 
-    def _sidecar(self, name: str, check: str, version: Version) -> dict[str, Any]:
-        """Define a container the way ``doctor/sidecars.py`` does for a preset."""
+    def _build_sidecar(self, name: str, check: str, version: Version) -> dict[str, Any]:
+        """Define an idle, non-essential container with the health check ``check``, the way
+        ``doctor/sidecars.py`` does for a preset."""
         return {
             "name": name,
             "image": self.image,

@@ -1,4 +1,4 @@
-"""Takes out of a result what identifies an account or a person. AWS's errors are full of that."""
+"""Redacts details that identify an account or a person, which AWS's errors often contain."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorumshift.probe.questions import LeftoverResource
 from quorumshift.selftest.names import PATTERN
 from quorumshift.selftest.result import DiagnosticLog, SelftestResult
 
-_PRIVATE = {
+_PLACEHOLDERS_BY_PATTERN = {
     r"(?<=failure message: )\S+": "<encoded>",
     # The test's own names show which role was denied, and identify nobody.
     rf"arn:aws[\w-]*:[^\s\"'`)]*?({PATTERN.pattern}[\w-]*)[^\s\"'`)]*": r"<arn of \1>",
@@ -27,30 +27,33 @@ _PRIVATE = {
 }
 
 
-def redacted(result: SelftestResult, own_image: str) -> SelftestResult:
-    """Return the result for the public. ``own_image``: that of ``--image``, or empty."""
-    repository = re.sub(r"(:[\w.-]+)?(@.*)?$", "", own_image)
+def redacted(result: SelftestResult, custom_image: str) -> SelftestResult:
+    """Return a copy of the result for a public issue, with placeholders for private details.
+
+    ``custom_image`` is the value of ``--image``, or empty. Its registry and name are redacted too.
+    """
+    repository = re.sub(r"(:[\w.-]+)?(@.*)?$", "", custom_image)  # drop the tag and digest
     registry, _, name = repository.partition("/")
 
-    def clean(text: str) -> str:
-        for word in filter(None, (own_image, repository, registry, name)):
+    def redact(text: str) -> str:
+        for word in filter(None, (custom_image, repository, registry, name)):
             text = re.sub(rf"(?<![\w<-]){re.escape(word)}(?![\w-])", "<image>", text)
-        for pattern, placeholder in _PRIVATE.items():
+        for pattern, placeholder in _PLACEHOLDERS_BY_PATTERN.items():
             text = re.sub(pattern, placeholder, text)
         return text
 
-    def clean_log(log: DiagnosticLog) -> DiagnosticLog:
-        entries = tuple(replace(entry, text=clean(entry.text)) for entry in log.entries)
-        return DiagnosticLog(log.source, entries, clean(log.error))
+    def redact_log(log: DiagnosticLog) -> DiagnosticLog:
+        entries = tuple(replace(entry, text=redact(entry.text)) for entry in log.entries)
+        return DiagnosticLog(log.source, entries, redact(log.error))
 
     return replace(
         result,
-        steps=tuple(replace(step, observed=clean(step.observed)) for step in result.steps),
-        error=clean(result.error),
+        steps=tuple(replace(step, observed=redact(step.observed)) for step in result.steps),
+        error=redact(result.error),
         left=tuple(
-            LeftoverResource(left.what, clean(left.why), clean(left.command))
-            for left in result.left
+            LeftoverResource(leftover.what, redact(leftover.why), redact(leftover.command))
+            for leftover in result.left
         ),
-        causes=tuple(replace(cause, evidence=clean(cause.evidence)) for cause in result.causes),
-        diagnostics=tuple(map(clean_log, result.diagnostics)),
+        causes=tuple(replace(cause, evidence=redact(cause.evidence)) for cause in result.causes),
+        diagnostics=tuple(map(redact_log, result.diagnostics)),
     )

@@ -1,4 +1,5 @@
-"""Finds and deletes the resources of a self-test, each by its name alone."""
+"""Finds and deletes a self-test's resources. Only their names are needed, so ``--clean`` can also
+delete what an earlier run left behind."""
 
 from __future__ import annotations
 
@@ -33,24 +34,25 @@ from quorumshift.selftest.names import PATTERN, TAG, RunNames
 from quorumshift.selftest.observer import describe_tasks
 
 T = TypeVar("T")
-_MOST_DESCRIBED = 100
+_MAX_CLUSTERS_PER_DESCRIBE = 100
 
 
 class Layer(Enum):
-    """The order of the removal."""
+    """The groups of resources, in order of deletion."""
 
     GUARD = auto()
     SERVICES = auto()
     TASKS = auto()
-    """They stay while a service does, which would only replace them."""
+    """Kept while a service remains, because the service would replace any stopped task."""
     SURROUNDINGS = auto()
-    """They stay while a service does, because its time limit is among them."""
+    """Supporting resources. Kept while a service remains, because they include the schedule that
+    scales it to zero."""
     CLUSTER = auto()
-    """It stays while anything does, because ``--clean`` finds the rest by it."""
+    """Kept while anything else remains, because ``--clean`` finds a run by its ECS cluster."""
 
 
 class Resource(NamedTuple):
-    """Something to delete. ``delete`` may find nothing."""
+    """A cleanup entry. ``delete`` may be called even if the resource doesn't exist."""
 
     layer: Layer
     what: str
@@ -58,19 +60,24 @@ class Resource(NamedTuple):
 
 
 def find_runs(ecs: Any) -> list[RunNames]:
-    """List the self-tests of a region: the clusters that have both our name and our tag."""
+    """List the region's self-test runs, by finding the ECS clusters with a self-test's name and
+    tag."""
     names = (arn_suffix(arn) for arn in paginate(ecs.list_clusters, "clusterArns"))
     return [
         RunNames.tagged(cluster["clusterName"], tag["value"])
-        for some in chunks(sorted(filter(PATTERN.fullmatch, names)), _MOST_DESCRIBED)
-        for cluster in ecs.describe_clusters(clusters=some, include=["TAGS"])["clusters"]
+        for batch in chunks(sorted(filter(PATTERN.fullmatch, names)), _MAX_CLUSTERS_PER_DESCRIBE)
+        for cluster in ecs.describe_clusters(clusters=batch, include=["TAGS"])["clusters"]
         for tag in cluster.get("tags", ())
         if tag["key"] == TAG and cluster["status"] != "INACTIVE"
     ]
 
 
 class Remover:
-    """What one run must delete. ``command``: with which the operator can try that again."""
+    """Tracks one run's resources and deletes them. The operator can retry with ``command``.
+
+    The ``*_resource`` methods only build a cleanup entry. Pass it to ``create`` or ``track`` to
+    have ``remove`` delete the resource later.
+    """
 
     def __init__(
         self,
@@ -85,31 +92,32 @@ class Remover:
         self._account = account
         self._command = command
         self._clock = clock
-        self._tell = tell
+        self._report_progress = tell
         self._layers = {layer: Removals(clock, tell) for layer in Layer}
 
     @property
     def interrupted(self) -> bool:
-        """Whether a signal has ended the removal."""
+        """Whether a signal, such as Ctrl-C, interrupted the cleanup."""
         return any(removals.interrupted for removals in self._layers.values())
 
     @property
     def of_probes(self) -> Removals:
-        """Where a probe's sandbox registers its service and the resources around it."""
+        """The cleanup list in which a blue/green probe registers its service and supporting
+        resources."""
         return self._layers[Layer.SERVICES]
 
     def create(self, resource: Resource, create: Callable[[], T]) -> T:
-        """Note a resource for removal, and create it."""
+        """Register a resource for cleanup, then call ``create`` and return its result."""
         removals = self._layers[resource.layer]
         return removals.made(resource.what, self._command, resource.delete, create)
 
     def expect(self, *resources: Resource) -> None:
-        """Note resources for removal that something else creates, or may have created."""
+        """Register resources for cleanup that something else creates, or may have created."""
         for resource in resources:
             self.create(resource, lambda: None)
 
     def expect_all(self) -> None:
-        """Note all that a run of these names can have created."""
+        """Register every resource that this run could have created, for ``--clean``."""
         names = self.names
         self.expect(self.cluster(), self.security_group(), self.tasks())
         self.expect(self.role(names.execution_role), self.role(names.schedule_role))
@@ -118,13 +126,16 @@ class Remover:
         if names.has_guard:
             self.expect(self.guard(), self.queue())
         if names.engine:
-            self._expect_probe_resources(names.services[0])
+            self._track_probe_resources(names.services[0])
 
-    def _expect_probe_resources(self, name: str) -> None:
-        """Register what a probe's sandbox creates around its service, in order of creation."""
-        client, logs = self.client, f"/aws/lambda/{name}"
+    def _track_probe_resources(self, name: str) -> None:
+        """Register the supporting resources of a blue/green probe's service, in order of
+        creation."""
+        client, log_group = self.client, f"/aws/lambda/{name}"
         deletions: dict[str, Callable[[], object]] = {
-            f"log group {logs}": partial(client("logs").delete_log_group, logGroupName=logs),
+            f"log group {log_group}": partial(
+                client("logs").delete_log_group, logGroupName=log_group
+            ),
             f"function {name}": partial(client("lambda").delete_function, FunctionName=name),
             f"security group {name}": partial(delete_security_group, client("ec2"), name),
             f"target group {name}-a": partial(delete_target_group, client("elbv2"), f"{name}-a"),
@@ -133,76 +144,84 @@ class Remover:
             f"alarm {name}": partial(client("cloudwatch").delete_alarms, AlarmNames=[name]),
         }
         self.expect(self.role(name))
-        for what, delete in deletions.items():
-            self.expect(Resource(Layer.SURROUNDINGS, f"the {what}", delete))
-        if registry.engine(self.names.engine).controller:
+        for description, delete in deletions.items():
+            self.expect(Resource(Layer.SURROUNDINGS, f"the {description}", delete))
+        if registry.engine(self.names.engine).controller:  # only set for CodeDeploy
             delete = partial(delete_application, client("codedeploy"), name)
             self.expect(Resource(Layer.SERVICES, f"the CodeDeploy application {name}", delete))
 
     def remove(self) -> tuple[LeftoverResource, ...]:
-        """Delete what is noted, and return what is left."""
-        left: dict[Layer, tuple[LeftoverResource, ...]] = {}
+        """Delete the registered resources layer by layer, and return those that remain.
+
+        A layer is skipped after an interrupt, or if a leftover resource still needs it.
+        """
+        leftovers: dict[Layer, tuple[LeftoverResource, ...]] = {}
         for layer, removals in self._layers.items():
-            is_needed = any(left.values()) if layer is Layer.CLUSTER else left.get(Layer.SERVICES)
+            is_needed = (
+                any(leftovers.values()) if layer is Layer.CLUSTER else leftovers.get(Layer.SERVICES)
+            )
             if self.interrupted or is_needed:
-                left[layer] = removals.remaining("the resources above must be removed first")
+                leftovers[layer] = removals.remaining("the resources above must be removed first")
             else:
-                left[layer] = removals.carry_out()
+                leftovers[layer] = removals.carry_out()
         return tuple(
             replace(resource, command=self._command)
-            for resources in left.values()
+            for resources in leftovers.values()
             for resource in resources
         )
 
     def guard(self) -> Resource:
-        """Return the guard. ``uninstall`` would refuse to remove it during a deployment."""
+        """Return the guard's cleanup entry. It deletes the stack directly, because ``uninstall``
+        would refuse during a deployment."""
         return Resource(Layer.GUARD, f"the guard {self.names.root}", self._delete_guard)
 
     def service(self, name: str) -> Resource:
-        """Return one service."""
+        """Return the cleanup entry for an ECS service."""
         delete = partial(delete_service, self.client("ecs"), self.names.root, name)
         return Resource(Layer.SERVICES, f"the service {name}", delete)
 
     def tasks(self) -> Resource:
-        """Return the tasks of the cluster."""
+        """Return the cleanup entry that stops all tasks in the ECS cluster."""
         return Resource(Layer.TASKS, f"the tasks of {self.names.root}", self._stop_tasks)
 
     def family(self, name: str) -> Resource:
-        """Return all revisions of a family, the guard's copies among them."""
+        """Return the cleanup entry for a task definition family, including the guard's
+        revisions."""
         delete = partial(delete_family, self.client("ecs"), name)
         return Resource(Layer.SURROUNDINGS, f"the task definitions {name}", delete)
 
     def schedule(self, name: str) -> Resource:
-        """Return one service's time limit."""
+        """Return the cleanup entry for the schedule that enforces a service's time limit."""
         delete = partial(self.client("scheduler").delete_schedule, Name=name)
         return Resource(Layer.SURROUNDINGS, f"the schedule {name}", delete)
 
     def role(self, name: str) -> Resource:
-        """Return one role."""
+        """Return the cleanup entry for an IAM role and its inline policies."""
         delete = partial(delete_role, self.client("iam"), name)
         return Resource(Layer.SURROUNDINGS, f"the role {name}", delete)
 
     def security_group(self) -> Resource:
-        """Return the tasks' security group."""
+        """Return the cleanup entry for the tasks' security group."""
         delete = partial(delete_security_group, self.client("ec2"), self.names.root)
         return Resource(Layer.SURROUNDINGS, f"the security group {self.names.root}", delete)
 
     def queue(self) -> Resource:
-        """Return the queue for the guard's messages."""
+        """Return the cleanup entry for the SQS queue that receives the guard's notifications."""
         return Resource(Layer.SURROUNDINGS, f"the queue {self.names.queue}", self._delete_queue)
 
     def cluster(self) -> Resource:
-        """Return the ECS cluster."""
+        """Return the cleanup entry for the ECS cluster."""
         delete = partial(self.client("ecs").delete_cluster, cluster=self.names.root)
         return Resource(Layer.CLUSTER, f"the ECS cluster {self.names.root}", delete)
 
     def _delete_guard(self) -> None:
+        """Delete the guard's stack, its package bucket and its Lambda log groups."""
         bucket = PackageBucket(self._account, self.names.root, Environment())
-        stacks = Stacks(self.client("cloudformation"), bucket, self._clock, self._tell)
+        stacks = Stacks(self.client("cloudformation"), bucket, self._clock, self._report_progress)
         if stack := stacks.find(self.names.guard.stack):
             stacks.delete(stack)
         bucket.keep_only(None)
-        # A function's last lines can create its log group again.
+        # A function's final log lines can recreate its log group after the stack has deleted it.
         logs, prefix = self.client("logs"), f"/aws/lambda/{self.names.root}-"
         for group in list(
             paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)
@@ -210,6 +229,8 @@ class Remover:
             logs.delete_log_group(logGroupName=group["logGroupName"])
 
     def _stop_tasks(self) -> None:
+        """Stop every task. Raises ``StillThere`` until all have stopped, so that cleanup
+        retries."""
         ecs, cluster = self.client("ecs"), self.names.root
         tasks = describe_tasks(ecs, cluster, set())
         for task in tasks:

@@ -9,8 +9,8 @@ from quorumshift.probe.questions import LeftoverResource
 
 
 class Grade(StrEnum):
-    """``OK``: as the guard expects. ``WARN``: the guard works, with a limit. ``FAIL``: it does not.
-    ``UNKNOWN``: the step has shown nothing."""
+    """A step's grade. ``OK``: AWS behaved as expected. ``WARN``: quorumshift works, with a
+    limitation. ``FAIL``: it doesn't work. ``UNKNOWN``: the step was inconclusive."""
 
     OK = "ok"
     WARN = "warn"
@@ -19,7 +19,7 @@ class Grade(StrEnum):
 
 
 class SelftestVerdict(StrEnum):
-    """What the whole test has shown."""
+    """Whether the whole test passed, failed or couldn't finish."""
 
     HOLDS = "holds"
     DOES_NOT_HOLD = "doesNotHold"
@@ -28,12 +28,12 @@ class SelftestVerdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class StepResult:
-    """What one step has shown.
+    """The result of one step.
 
-    ``name``: of the step.
-    ``grade``: how that compares with what the guard needs.
+    ``name``: the step's name.
+    ``grade``: how the observed behaviour compares with what quorumshift needs.
     ``observed``: what ECS did.
-    ``follows``: what that means for a guarded cluster; empty: nothing to add.
+    ``follows``: the consequences for a cluster and any advice, or empty.
     """
 
     name: str
@@ -44,15 +44,15 @@ class StepResult:
 
 @dataclass(frozen=True, slots=True)
 class TaskTimes:
-    """ECS's timestamps of one task, in seconds since the first one started.
+    """ECS's timestamps for one task, in seconds since the first task started.
 
-    ``node``: the number of its service.
-    ``version``: what it ran.
-    ``started``: ``startedAt``.
-    ``stopping``: when it began to stop.
-    ``exited``: when its container had ended.
+    ``node``: the number of the task's service, starting at 1.
+    ``version``: the version of the test program that it ran.
+    ``started``: ECS's ``startedAt``.
+    ``stopping``: when the task began to stop.
+    ``exited``: when its essential container exited.
     ``stop_code``: ECS's ``stopCode``.
-    ``created``: ``createdAt``.
+    ``created``: ECS's ``createdAt``.
     """
 
     node: int
@@ -115,23 +115,23 @@ class Cause:
 
 @dataclass(frozen=True, slots=True)
 class SelftestResult:
-    """A whole self-test.
+    """The result of a whole self-test.
 
-    ``verdict``: what it has shown.
-    ``quick``: it ran with ``--quick``.
-    ``release``: of quorumshift.
-    ``region``: where it ran.
-    ``own_endpoint``: ECS was not called at an address of AWS, as in the playground.
+    ``verdict``: whether the test passed, failed or couldn't finish.
+    ``quick``: whether it ran with ``--quick``.
+    ``release``: the version of quorumshift.
+    ``region``: the AWS region in which it ran.
+    ``own_endpoint``: whether it used an ECS endpoint outside AWS, as in the playground.
     ``seconds``: how long it took.
-    ``steps``: those that ran, in their order.
-    ``error``: why it ended early; empty: no error.
-    ``interrupted``: a signal has ended it.
-    ``tasks``: the evidence.
-    ``not_tested``: what it leaves out.
-    ``stays``: what AWS keeps after the removal.
-    ``left``: what could not be removed.
+    ``steps``: the steps that ran, in order.
+    ``error``: the error that ended the test early, or empty.
+    ``interrupted``: whether a signal interrupted the test or its cleanup.
+    ``tasks``: the task timestamps on which the grades are based.
+    ``not_tested``: what the test doesn't cover.
+    ``stays``: what AWS may keep after the cleanup.
+    ``left``: the resources that could not be deleted.
     ``engine``: the blue/green engine that was tested, or empty for rolling deployments.
-    ``causes``: the likely reasons why it didn't pass.
+    ``causes``: the likely reasons why the test didn't pass.
     ``diagnostics``: the logs that were saved before cleanup.
     """
 
@@ -155,10 +155,10 @@ class SelftestResult:
 
 @dataclass(frozen=True, slots=True)
 class SelftestCleaning:
-    """What ``--clean`` has done.
+    """The result of ``--clean``.
 
-    ``found``: the names of the self-tests.
-    ``left``: what could not be removed.
+    ``found``: the names of the self-tests that it found.
+    ``left``: the resources that could not be deleted.
     """
 
     found: tuple[str, ...]

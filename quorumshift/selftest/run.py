@@ -1,4 +1,4 @@
-"""Runs one self-test from its first resource to its removal, whatever happens in between."""
+"""Runs one self-test, and cleans up its temporary resources (the *sandbox*) however it ends."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ from quorumshift.selftest.result import (
 )
 from quorumshift.selftest.sandbox import Sandbox
 
-_HOSTS_OF_AWS = (".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws")
+_AWS_HOST_SUFFIXES = (".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".api.aws")
 
 
 @dataclass(frozen=True, slots=True)
 class Selftest:
-    """``policy_command``: prints the permissions that it needs."""
+    """One self-test run. ``policy_command`` is the command that prints the required permissions."""
 
     account: Account
     remover: Remover
@@ -52,9 +52,12 @@ class Selftest:
     tell: Callable[[str], None]
 
     def run(self, *, debug: bool = False) -> SelftestResult:
-        """Run the steps until one fails, and remove the sandbox. An error or an interrupt is a part
-        of the result; with ``debug`` an error is raised after the removal."""
-        began = self.clock.now()
+        """Run the steps until one fails or is inconclusive, and then delete the sandbox.
+
+        Errors and interrupts are reported in the result. With ``debug``, an error is raised
+        instead, after the cleanup.
+        """
+        started_at = self.clock.now()
         names = self.remover.names
         ecs = self.remover.client("ecs")
         sandbox = Sandbox(self.account, self.remover, self.clock, self.tell)
@@ -64,7 +67,7 @@ class Selftest:
         error = ""
         interrupted = False
         try:
-            for step in self._steps(sandbox, observer, diagnostics):
+            for step in self._run_steps(sandbox, observer, diagnostics):
                 steps.append(step)
                 self.tell(f"{step.grade.name} {step.name}: {step.observed}")
                 if step.grade in (Grade.FAIL, Grade.UNKNOWN):
@@ -76,7 +79,7 @@ class Selftest:
         except Exception as failure:
             if debug:
                 raise
-            error = self._explain(failure)
+            error = self._describe_error(failure)
             self.tell(error)
         finally:
             has_problem = bool(error) or any(step.grade is not Grade.OK for step in steps)
@@ -87,7 +90,7 @@ class Selftest:
             except KeyboardInterrupt:
                 interrupted = True
             finally:
-                left = self.remover.remove()
+                leftovers = self.remover.remove()
         verdict = assertions.verdict(steps, finished=not error)
         # A probe's timeline is its measurement, so it's worth reporting even after a pass.
         logs = diagnostics.logs() if has_problem or names.engine else ()
@@ -98,23 +101,25 @@ class Selftest:
             quick=names.quick,
             release=VERSION,
             region=self.account.region,
-            own_endpoint=not host.endswith(_HOSTS_OF_AWS),
-            seconds=round(self.clock.now() - began),
+            own_endpoint=not host.endswith(_AWS_HOST_SUFFIXES),
+            seconds=round(self.clock.now() - started_at),
             steps=tuple(steps),
             error=error,
             interrupted=interrupted or self.remover.interrupted,
-            tasks=_times(observer.tasks.values(), names.services),
+            tasks=_build_task_timeline(observer.tasks.values(), names.services),
             not_tested=report.not_tested(names),
             stays=report.stays(names),
-            left=left,
+            left=leftovers,
             engine=names.engine,
             causes=() if verdict is SelftestVerdict.HOLDS else likely_causes(lines),
             diagnostics=logs,
         )
 
-    def _steps(
+    def _run_steps(
         self, sandbox: Sandbox, observer: Observer, diagnostics: Diagnostics
     ) -> Iterator[StepResult]:
+        """Create the sandbox, and yield the result of each step of a blue/green, quick or full
+        test."""
         self.tell(f"creating the ECS cluster {sandbox.names.root} and starting its tasks")
         if sandbox.names.engine:
             blue_green = BlueGreenSteps(sandbox, observer, diagnostics, self.clock, self.tell)
@@ -132,9 +137,12 @@ class Selftest:
             yield from locks.deletion()
         else:
             guard = GuardSteps(sandbox, nodes, observer, diagnostics, self.run_command, self.tell)
+            # Use the sidecar's health check only if ECS tracks non-essential containers.
             yield from guard.play(READY if readiness.grade is Grade.OK else NODE)
 
-    def _explain(self, failure: Exception) -> str:
+    def _describe_error(self, failure: Exception) -> str:
+        """Describe an error in one line. Add advice for a missing permission, or the source
+        location for an unexpected exception."""
         if isinstance(failure, ClientError) and (action := missing_action(failure)):
             return (
                 f"your credentials lack {action}; `{self.policy_command}` prints the required "
@@ -145,13 +153,20 @@ class Selftest:
         return f"{type(failure).__name__}: {one_line(failure)} (at {location_of(failure)})"
 
 
-def _times(tasks: Iterable[Task], services: tuple[str, ...]) -> tuple[TaskTimes, ...]:
-    """Return the tasks' timestamps in order, without what would identify a task."""
-    begun = [(first, task) for task in tasks if (first := task.started or task.stopping)]
-    begun.sort(key=lambda pair: pair[0])
+def _build_task_timeline(tasks: Iterable[Task], services: tuple[str, ...]) -> tuple[TaskTimes, ...]:
+    """Return the tasks' timestamps in order, relative to the earliest task and without their ARNs.
+
+    A task is ordered by its start, or by its stop if it never started. Pending tasks are omitted.
+    """
+    timeline = [
+        (first_event_at, task)
+        for task in tasks
+        if (first_event_at := task.started or task.stopping)
+    ]
+    timeline.sort(key=lambda pair: pair[0])
 
     def offset(moment: float | None) -> float | None:
-        return None if moment is None else round(moment - begun[0][0], 1)
+        return None if moment is None else round(moment - timeline[0][0], 1)
 
     return tuple(
         TaskTimes(
@@ -163,5 +178,5 @@ def _times(tasks: Iterable[Task], services: tuple[str, ...]) -> tuple[TaskTimes,
             stop_code=task.stop_code,
             created=offset(task.created),
         )
-        for _, task in begun
+        for _, task in timeline
     )

@@ -1,4 +1,4 @@
-"""Creates the resources of a self-test. Each is noted for removal before it is created."""
+"""Creates a self-test's temporary resources, registering each for cleanup before it's created."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from quorumshift.selftest.program import Program
 from quorumshift.selftest.removal import Remover
 
 LIMIT_SECONDS = 100 * 60
-"""After this time schedules scale the services to zero, even if the command was killed."""
+"""After this time, schedules scale the services to zero, even if the command was killed."""
 EXIT_SECONDS = 5 * 60
-"""So much later each task exits by itself, because a locked one outlasts a scale-in. The rest of
-two hours is room for a wrong clock."""
+"""How long after the time limit each task exits automatically, because a locked task survives
+scale-in. Users are promised two hours in total, which leaves a margin for clock skew."""
 
 
 class Sandbox:
-    """``ends_at``: when its services are scaled to zero, in epoch seconds."""
+    """Creates one run's resources. ``ends_at`` is its time limit, in epoch seconds."""
 
     def __init__(
         self, account: Account, remover: Remover, clock: Clock, tell: Callable[[str], None]
@@ -38,14 +38,18 @@ class Sandbox:
         self._remover = remover
         self._client = remover.client
         self._clock = clock
-        self._tell = tell
+        self._report_progress = tell
         self.names: RunNames = remover.names
         self.ends_at = clock.now() + LIMIT_SECONDS
 
     def build(self, network: Network, image: str) -> Nodes:
-        """Create the cluster and its services. No service exists before its time limit does."""
+        """Create the ECS cluster and one service per node, and return the object that controls
+        them.
+
+        The time limit is scheduled first, so that no service ever exists without one.
+        """
         self._create_cluster()
-        group = self._create_security_group(network.vpc)
+        security_group = self._create_security_group(network.vpc)
         program = Program(image, self.ends_at + EXIT_SECONDS, self._create_execution_role(image))
         self._create_time_limit()
         nodes = Nodes(self._client("ecs"), self.names.root, program, self._clock)
@@ -53,16 +57,18 @@ class Sandbox:
         for service in self.names.services:
             register = partial(nodes.register, service, Version.FIRST)
             revision = self._remover.create(self._remover.family(service), register)
-            self._create_service(service, revision, network, group)
+            self._create_service(service, revision, network, security_group)
         return nodes
 
-    def build_blue_green(self, kind: type[EcsSandbox], network: Network, image: str) -> EcsSandbox:
+    def build_blue_green(
+        self, sandbox_class: type[EcsSandbox], network: Network, image: str
+    ) -> EcsSandbox:
         """Create the cluster, its time limit, and a probe's service with its load balancer."""
         names = self.names
         self._create_cluster()
         role = self._create_execution_role(image)
         self._create_time_limit()
-        service = kind(
+        service = sandbox_class(
             self._client,
             names.root,
             names.services[0],
@@ -74,7 +80,7 @@ class Sandbox:
         return service
 
     def expect_guard(self) -> None:
-        """Note that ``install`` is about to create the guard."""
+        """Register the guard for cleanup, before ``install`` creates it."""
         self._remover.expect(self._remover.guard())
 
     def subscribe(self) -> Inbox:
@@ -82,30 +88,33 @@ class Sandbox:
         sqs, names = self._client("sqs"), self.names
         topic = self._account.arn("sns", names.guard.topic)
         queue = self._account.arn("sqs", names.queue)
-        from_topic = {
+        send_permission = {
             "Principal": {"Service": "sns.amazonaws.com"},
             "Action": "sqs:SendMessage",
             "Resource": queue,
             "Condition": {"ArnEquals": {"aws:SourceArn": topic}},
         }
-        attributes = {"Policy": allowing(from_topic)}
+        attributes = {"Policy": allowing(send_permission)}
         create = partial(sqs.create_queue, QueueName=names.queue, Attributes=attributes)
         url = self._remover.create(self._remover.queue(), create)["QueueUrl"]
         self._client("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=queue)
-        return Inbox(sqs, url, self._tell)
+        return Inbox(sqs, url, self._report_progress)
 
     def _create_cluster(self) -> None:
         create = partial(
             self._client("ecs").create_cluster,
             clusterName=self.names.root,
             tags=[{"key": TAG, "value": self.names.kind}],
-            # As an account's default it would cost more than the tasks, and leave a log group.
+            # The account may enable Container Insights by default, which would cost more than the
+            # tasks and leave a log group behind.
             settings=[{"name": "containerInsights", "value": "disabled"}],
         )
-        # An account's first cluster makes ECS's own role (aws/containers-roadmap#2614).
-        self._remover.create(self._remover.cluster(), self._patiently(create))
+        # An account's first cluster creates ECS's service-linked role, which has to propagate
+        # (aws/containers-roadmap#2614).
+        self._remover.create(self._remover.cluster(), self._with_role_retries(create))
 
     def _create_security_group(self, vpc: str) -> str:
+        """Create the tasks' security group, and return its ID."""
         tags = [{"Key": TAG, "Value": self.names.kind}]
         create = partial(
             self._client("ec2").create_security_group,
@@ -114,61 +123,72 @@ class Sandbox:
             VpcId=vpc,
             TagSpecifications=[{"ResourceType": "security-group", "Tags": tags}],
         )
-        group = str(self._remover.create(self._remover.security_group(), create)["GroupId"])
+        security_group = str(
+            self._remover.create(self._remover.security_group(), create)["GroupId"]
+        )
         if not self.names.quick:  # `doctor` expects that nodes can reach each other
-            each_other = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": group}]}
-            admit = self._client("ec2").authorize_security_group_ingress
-            admit(GroupId=group, IpPermissions=[each_other])
-        return group
+            within_group = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": security_group}]}
+            authorize_ingress = self._client("ec2").authorize_security_group_ingress
+            authorize_ingress(GroupId=security_group, IpPermissions=[within_group])
+        return security_group
 
     def _create_execution_role(self, image: str) -> str:
-        """Create the role that pulls from a private ECR, and return its ARN; empty: none needed."""
+        """Create a role that can pull ``image``, and return its ARN. Return an empty string if the
+        image isn't in a private ECR registry, and so needs no role."""
         if not (registry := private_registry(image.partition("/")[0])):
             return ""
-        name = repository_of(image).partition("/")[2]
-        where = f"arn:{self._partition()}:ecr:{registry.region}:{registry.account}"
-        pull = ["BatchGetImage", "BatchCheckLayerAvailability", "GetDownloadUrlForLayer"]
+        repository = repository_of(image).partition("/")[2]
+        arn_prefix = f"arn:{self._get_partition()}:ecr:{registry.region}:{registry.account}"
+        pull_actions = ["BatchGetImage", "BatchCheckLayerAvailability", "GetDownloadUrlForLayer"]
         return self._create_role(
             self.names.execution_role,
             "ecs-tasks",
             {"Action": "ecr:GetAuthorizationToken", "Resource": "*"},
-            {"Action": [f"ecr:{verb}" for verb in pull], "Resource": f"{where}:repository/{name}"},
+            {
+                "Action": [f"ecr:{verb}" for verb in pull_actions],
+                "Resource": f"{arn_prefix}:repository/{repository}",
+            },
         )
 
     def _create_time_limit(self) -> None:
+        """Create an EventBridge schedule for each service that scales it to zero at ``ends_at``."""
         names = self.names
-        services = self._account.arn("ecs", f"service/{names.root}/*")
-        scaling = {"Action": "ecs:UpdateService", "Resource": services}
-        role = self._create_role(names.schedule_role, "scheduler", scaling)
-        target = f"arn:{self._partition()}:scheduler:::aws-sdk:ecs:updateService"
-        moment = datetime.fromtimestamp(self.ends_at, UTC)
+        services_arn = self._account.arn("ecs", f"service/{names.root}/*")
+        scale_permission = {"Action": "ecs:UpdateService", "Resource": services_arn}
+        role = self._create_role(names.schedule_role, "scheduler", scale_permission)
+        target = f"arn:{self._get_partition()}:scheduler:::aws-sdk:ecs:updateService"
+        end_time = datetime.fromtimestamp(self.ends_at, UTC)
         for service in names.services:
             request = {"Cluster": names.root, "Service": service, "DesiredCount": 0}
             create = partial(
                 self._client("scheduler").create_schedule,
                 Name=service,
-                ScheduleExpression=f"at({moment:%Y-%m-%dT%H:%M:%S})",
+                ScheduleExpression=f"at({end_time:%Y-%m-%dT%H:%M:%S})",
                 FlexibleTimeWindow={"Mode": "OFF"},
                 Target={"Arn": target, "RoleArn": role, "Input": json.dumps(request)},
             )
-            self._remover.create(self._remover.schedule(service), self._patiently(create))
+            self._remover.create(self._remover.schedule(service), self._with_role_retries(create))
 
-    def _create_role(self, name: str, trusted: str, *grants: dict[str, Any]) -> str:
+    def _create_role(self, name: str, trusted_service: str, *statements: dict[str, Any]) -> str:
+        """Create a role that an AWS service can assume for this account, and return its ARN."""
         iam = self._client("iam")
         trust = {
             "Action": "sts:AssumeRole",
-            "Principal": {"Service": f"{trusted}.amazonaws.com"},
+            "Principal": {"Service": f"{trusted_service}.amazonaws.com"},
             "Condition": {"StringEquals": {"aws:SourceAccount": self._account.id}},
         }
         create = partial(iam.create_role, RoleName=name, AssumeRolePolicyDocument=allowing(trust))
         role = self._remover.create(self._remover.role(name), create)["Role"]
-        iam.put_role_policy(RoleName=name, PolicyName=name, PolicyDocument=allowing(*grants))
+        iam.put_role_policy(RoleName=name, PolicyName=name, PolicyDocument=allowing(*statements))
         return str(role["Arn"])
 
-    def _create_service(self, service: str, revision: str, network: Network, group: str) -> None:
+    def _create_service(
+        self, service: str, revision: str, network: Network, security_group: str
+    ) -> None:
+        """Create one node: a 0/100 Fargate service with a single task."""
         placement = {
             "subnets": list(network.subnets),
-            "securityGroups": [group],
+            "securityGroups": [security_group],
             "assignPublicIp": "ENABLED" if network.public else "DISABLED",
         }
         create = partial(
@@ -182,13 +202,15 @@ class Sandbox:
             networkConfiguration={"awsvpcConfiguration": placement},
             deploymentConfiguration={"minimumHealthyPercent": 0, "maximumPercent": 100},
             availabilityZoneRebalancing="DISABLED",
-            # `init` reads it, so that nothing of the guard is protected from deletion.
+            # This tag makes `init` configure a guard without deletion protection.
             tags=[{"key": "Environment", "value": "test"}],
         )
-        self._remover.create(self._remover.service(service), self._patiently(create))
+        self._remover.create(self._remover.service(service), self._with_role_retries(create))
 
-    def _patiently(self, create: Callable[[], Any]) -> Callable[[], Any]:
+    def _with_role_retries(self, create: Callable[[], Any]) -> Callable[[], Any]:
+        """Wrap ``create`` so that it's retried while a new IAM role propagates."""
         return partial(once_role_is_known, create, self._clock)
 
-    def _partition(self) -> str:
+    def _get_partition(self) -> str:
+        """Return the account's AWS partition, such as ``aws`` or ``aws-cn``."""
         return self._account.arn("", "").split(":")[1]

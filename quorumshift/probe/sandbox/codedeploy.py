@@ -1,4 +1,4 @@
-"""The sandbox's service, if CodeDeploy deploys it."""
+"""The variant of the probes' throwaway ECS service (the *sandbox*) that CodeDeploy deploys."""
 
 from __future__ import annotations
 
@@ -19,18 +19,36 @@ from quorumshift.probe.sandbox.infrastructure import CONTAINER, PORT
 from quorumshift.probe.sandbox.service import PAUSE_SECONDS, START_SECONDS, EcsSandbox
 
 WAIT_MINUTES = 600
-"""How long the old task stays after the traffic has moved: longer than any probe."""
-_FORWARD = {"Succeeded": SUCCESSFUL, "Failed": "STOPPED", "Stopped": "ROLLBACK_REQUESTED"}
-_BACK = {"Succeeded": ROLLED_BACK, "Failed": "ROLLBACK_FAILED", "Stopped": "ROLLBACK_FAILED"}
-"""CodeDeploy's status of a deployment, and of its rollback → the equivalent ECS status."""
+"""How long CodeDeploy keeps the old task after the traffic shift. This outlasts any probe."""
+_DEPLOYMENT_STATUSES = {
+    "Succeeded": SUCCESSFUL,
+    "Failed": "STOPPED",
+    "Stopped": "ROLLBACK_REQUESTED",
+}
+_ROLLBACK_STATUSES = {
+    "Succeeded": ROLLED_BACK,
+    "Failed": "ROLLBACK_FAILED",
+    "Stopped": "ROLLBACK_FAILED",
+}
+"""These two tables translate CodeDeploy's statuses into the equivalent ECS statuses."""
 
 
 class CodeDeploySandbox(EcsSandbox):
-    """Implements ``ports.Sandbox`` without hook and alarm. A deployment is described in ECS's
-    terms, and stays in ``BAKE_TIME`` until it is stopped."""
+    """Implements ``port.Sandbox`` without the hook and the alarm. A deployment is described in
+    ECS's terms, and stays in ``BAKE_TIME`` until it is stopped.
+
+    It uses these attributes of ``EcsSandbox``:
+
+    ``_ask``: returns the client for an AWS service.
+    ``_which``: the names of the ECS cluster and the service.
+    ``_around``: the service's supporting resources. Here, its two rules are listener ARNs.
+    ``_old``: the tasks that predate the latest deployment.
+    ``_idle``: the target group that had no traffic when that deployment began, which is green's.
+    """
 
     def build(self, subnets: Sequence[str]) -> None:
-        """See :meth:`EcsSandbox.build`."""
+        """Create the service and its supporting resources, wait for its task, and create the
+        deployment group. Raises ``ObservationFailed`` if the task doesn't start."""
         builder = self._builder()
         self._around = builder.build(subnets, rules=False)
         self._create(builder, {}, deploymentController={"type": "CODE_DEPLOY"})
@@ -42,11 +60,14 @@ class CodeDeploySandbox(EcsSandbox):
         self._make_group()
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
-        """See ``ports.Sandbox``; returns the id."""
+        """Redeploy the current revision, and return the CodeDeploy deployment's ID.
+
+        The arguments belong to the ``Sandbox`` interface, and are ignored here.
+        """
         self._old, self._idle = self._tasks(), self._without_traffic()
         spec = app_spec(self._around.definition, Blueprint(CONTAINER, PORT, None, None, ()), {})
         del spec["Hooks"]
-        made = self._ask("codedeploy").create_deployment(
+        response = self._ask("codedeploy").create_deployment(
             applicationName=self._name,
             deploymentGroupName=self._name,
             revision={
@@ -54,11 +75,11 @@ class CodeDeploySandbox(EcsSandbox):
                 "appSpecContent": {"content": json.dumps(spec)},
             },
         )
-        self._deployment = str(made["deploymentId"])
+        self._deployment = str(response["deploymentId"])
         return self._deployment
 
     def stop(self, deployment: str, *, back: bool = True) -> bool:
-        """See ``ports.Sandbox``. ``back``: with a rollback."""
+        """Stop the deployment. Return ``False`` if it had already finished."""
         try:
             self._ask("codedeploy").stop_deployment(
                 deploymentId=deployment, autoRollbackEnabled=back
@@ -70,12 +91,17 @@ class CodeDeploySandbox(EcsSandbox):
         return True
 
     def _is_steady(self) -> bool:
-        sets = active_service.describe(self._ecs, *self._which.values()).get("taskSets") or []
-        return any(one["stabilityStatus"] == "STEADY_STATE" and one["runningCount"] for one in sets)
+        """Whether the service has a stable task set with a running task."""
+        task_sets = active_service.describe(self._ecs, *self._which.values()).get("taskSets") or []
+        return any(
+            task_set["stabilityStatus"] == "STEADY_STATE" and task_set["runningCount"]
+            for task_set in task_sets
+        )
 
     def _make_group(self) -> None:
-        """Create the deployment group, which is deleted together with its application."""
-        codedeploy, name, around = self._ask("codedeploy"), self._name, self._around
+        """Create the CodeDeploy application and its deployment group. Only the application is
+        registered for cleanup, because deleting it also deletes the group."""
+        codedeploy, name, resources = self._ask("codedeploy"), self._name, self._around
 
         def remove() -> None:
             if self._deployment:
@@ -90,22 +116,22 @@ class CodeDeploySandbox(EcsSandbox):
                 codedeploy.create_application, applicationName=name, computePlatform="ECS"
             ),
         )
-        pair = {
-            "targetGroups": [{"name": group_name(one)} for one in around.groups],
-            "prodTrafficRoute": {"listenerArns": [around.rule]},
-            "testTrafficRoute": {"listenerArns": [around.test_rule]},
+        target_group_pair = {
+            "targetGroups": [{"name": group_name(arn)} for arn in resources.groups],
+            "prodTrafficRoute": {"listenerArns": [resources.rule]},
+            "testTrafficRoute": {"listenerArns": [resources.test_rule]},
         }
         codedeploy.create_deployment_group(
             applicationName=name,
             deploymentGroupName=name,
-            serviceRoleArn=around.role,
+            serviceRoleArn=resources.role,
             deploymentConfigName="CodeDeployDefault.ECSAllAtOnce",
             deploymentStyle={
                 "deploymentType": "BLUE_GREEN",
                 "deploymentOption": "WITH_TRAFFIC_CONTROL",
             },
             ecsServices=[{"clusterName": self._which["cluster"], "serviceName": name}],
-            loadBalancerInfo={"targetGroupPairInfoList": [pair]},
+            loadBalancerInfo={"targetGroupPairInfoList": [target_group_pair]},
             blueGreenDeploymentConfiguration={
                 "deploymentReadyOption": {"actionOnTimeout": "CONTINUE_DEPLOYMENT"},
                 "terminateBlueInstancesOnDeploymentSuccess": {
@@ -117,46 +143,50 @@ class CodeDeploySandbox(EcsSandbox):
         )
 
     def _described(self, deployment: str) -> dict[str, Any]:
-        get = self._ask("codedeploy").get_deployment
-        found = get(deploymentId=deployment)["deploymentInfo"]
-        status = _FORWARD.get(found["status"], "IN_PROGRESS")
-        if rollback := (found.get("rollbackInfo") or {}).get("rollbackDeploymentId"):
-            found = get(deploymentId=rollback)["deploymentInfo"]
-            status = _BACK.get(found["status"], "ROLLBACK_IN_PROGRESS")
-        bakes = status == "IN_PROGRESS" and self._has_shifted(found)
+        """Fetch the status of a deployment, or of its rollback if it has one, in the form that
+        ECS's DescribeServiceDeployments returns."""
+        get_deployment = self._ask("codedeploy").get_deployment
+        details = get_deployment(deploymentId=deployment)["deploymentInfo"]
+        status = _DEPLOYMENT_STATUSES.get(details["status"], "IN_PROGRESS")
+        if rollback_id := (details.get("rollbackInfo") or {}).get("rollbackDeploymentId"):
+            details = get_deployment(deploymentId=rollback_id)["deploymentInfo"]
+            status = _ROLLBACK_STATUSES.get(details["status"], "ROLLBACK_IN_PROGRESS")
+        is_baking = status == "IN_PROGRESS" and self._has_shifted(details)
         return {
             "status": status,
-            "lifecycleStage": BAKE_TIME if bakes else "",
-            "statusReason": (found.get("errorInformation") or {}).get("message"),
+            "lifecycleStage": BAKE_TIME if is_baking else "",
+            "statusReason": (details.get("errorInformation") or {}).get("message"),
         }
 
     def _has_shifted(self, deployment: dict[str, Any]) -> bool:
-        """Whether green has all traffic. CodeDeploy may never set its flag for an ECS deployment
-        (aws/containers-roadmap, issue 269), so the listener counts too."""
+        """Whether green has all traffic. CodeDeploy may never set
+        ``instanceTerminationWaitTimeStarted`` for an ECS deployment (aws/containers-roadmap, issue
+        269), so this also checks the listener's weights."""
         if deployment.get("instanceTerminationWaitTimeStarted"):
             return True
         return [group for group, weight in self._weights().items() if weight] == [self._idle]
 
     def _weights(self) -> dict[str, int]:
-        found = self._ask("elbv2").describe_listeners(ListenerArns=[self._around.rule])
-        shown = weights(found["Listeners"][0]["DefaultActions"])
-        return {group: shown.get(group, 0) for group in self._around.groups}
+        """Fetch the production listener's weight for each target group, by ARN."""
+        response = self._ask("elbv2").describe_listeners(ListenerArns=[self._around.rule])
+        listener_weights = weights(response["Listeners"][0]["DefaultActions"])
+        return {group: listener_weights.get(group, 0) for group in self._around.groups}
 
 
 def sandbox_for(probe: str) -> type[EcsSandbox]:
-    """Return the kind of service that a blue/green probe needs."""
+    """Return the sandbox class that the named blue/green probe needs."""
     return CodeDeploySandbox if probe == CODEDEPLOY_PROTECTS.name else EcsSandbox
 
 
 def delete_application(codedeploy: Any, name: str) -> None:
     """Delete a sandbox's application by name, after stopping any deployment that's still active."""
     try:
-        active = codedeploy.list_deployments(
+        response = codedeploy.list_deployments(
             applicationName=name,
             deploymentGroupName=name,
             includeOnlyStatuses=["Created", "Queued", "InProgress", "Ready"],
         )
-        for deployment in active["deployments"]:
+        for deployment in response["deployments"]:
             codedeploy.stop_deployment(deploymentId=deployment, autoRollbackEnabled=False)
     except ClientError as error:
         if aws_error_code(error) != "DeploymentGroupDoesNotExistException":

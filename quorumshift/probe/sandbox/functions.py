@@ -13,12 +13,16 @@ from quorumshift.ports.system import Clock
 
 _TIMEOUT_SECONDS = 300
 _POLL_SECONDS = 2
-_UNOBSERVED_SECONDS = 60
+_FALLBACK_WAIT_SECONDS = 60
+"""How long to wait if the caller lacks permission to read the function's status."""
 
 
-def wait_until_ready(lambdas: Any, function: Mapping[str, Any], clock: Clock) -> None:
-    """Wait for the creation or update that returned ``function``. Until it ends, Lambda runs the
-    old configuration and rejects another update. Raises ``ObservationFailed``."""
+def wait_until_ready(lambda_client: Any, function: Mapping[str, Any], clock: Clock) -> None:
+    """Wait until Lambda has finished creating or updating a function. Until then, it runs the old
+    configuration and rejects another update.
+
+    ``function`` is the response to the create or update call. Raises ``ObservationFailed``.
+    """
     name, deadline = function["FunctionName"], clock.now() + _TIMEOUT_SECONDS
     while function.get("State") == "Pending" or function.get("LastUpdateStatus") == "InProgress":
         if clock.now() >= deadline:
@@ -27,11 +31,12 @@ def wait_until_ready(lambdas: Any, function: Mapping[str, Any], clock: Clock) ->
             )
         clock.sleep(_POLL_SECONDS)
         try:
-            function = lambdas.get_function_configuration(FunctionName=name)
+            function = lambda_client.get_function_configuration(FunctionName=name)
         except ClientError as error:
             if not missing_action(error):
                 raise
-            clock.sleep(_UNOBSERVED_SECONDS)  # a policy for 0.6.0's `probe` can't read the status
+            # An IAM policy written for 0.6.0's `probe` doesn't allow reading the status.
+            clock.sleep(_FALLBACK_WAIT_SECONDS)
             return
     for key in ("State", "LastUpdateStatus"):
         if function.get(key) == "Failed":

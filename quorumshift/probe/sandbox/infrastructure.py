@@ -1,4 +1,8 @@
-"""Creates what the sandbox's service needs around it, and removes all of it again."""
+"""Creates and deletes the resources that support the *sandbox*, the probes' throwaway ECS service.
+
+These are a load balancer, a Lambda function for the lifecycle hook, an alarm, an IAM role, a
+security group and a task definition. Each is registered with ``Removals`` before it's created.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,7 @@ T = TypeVar("T")
 LONGEST_SECONDS = 900.0
 """The timeout for all deletions. AWS frees a deleted load balancer's addresses minutes later."""
 PAUSE_SECONDS = 5.0
-_GONE = (
+_NOT_FOUND_CODES = (
     "AWS.SimpleQueueService.NonExistentQueue",
     "ApplicationDoesNotExistException",
     "ClusterNotFoundException",
@@ -40,12 +44,12 @@ _GONE = (
     "ServiceNotFoundException",
     "TargetGroupNotFound",
 )
-_FORBIDDEN = (
+_AUTH_ERROR_CODES = (
     *("AccessDenied", "AccessDeniedException", "UnauthorizedOperation"),
     *("ExpiredToken", "ExpiredTokenException", "RequestExpired"),
 )
-_MOST_DELETED = 10
-"""Revisions in one call of DeleteTaskDefinitions."""
+_MAX_REVISIONS_PER_DELETE = 10
+"""The limit for one DeleteTaskDefinitions call."""
 
 
 class StillThere(Exception):
@@ -53,7 +57,9 @@ class StillThere(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class _Made:
+class _TrackedResource:
+    """A resource to delete. ``Removals.create_and_track`` describes the fields."""
+
     what: str
     command: str
     remove: Callable[[], object]
@@ -64,68 +70,82 @@ class Removals:
 
     def __init__(self, clock: Clock, tell: Callable[[str], None]) -> None:
         self._clock = clock
-        self._tell = tell
-        self._made: list[_Made] = []
+        self._report_progress = tell
+        self._resources: list[_TrackedResource] = []
         self.interrupted = False
 
     def made(
-        self, what: str, command: str, remove: Callable[[], object], make: Callable[[], T]
+        self, description: str, command: str, remove: Callable[[], object], create: Callable[[], T]
     ) -> T:
-        """Create a resource with ``make``, and register its deletion. It is deleted even after an
-        interrupt or a lost reply, but not if AWS refused the first attempt.
+        """Register a resource for cleanup, then call ``create`` and return its result.
 
-        ``command``: what the operator can run instead. ``remove``: is called until it raises
-        nothing; it may find nothing to remove.
+        The resource stays registered after an interrupt or a lost reply, but not if AWS refused the
+        first attempt to create it.
+
+        ``description``: the resource's type and name, for messages.
+        ``command``: a shell command with which the operator can delete it.
+        ``remove``: deletes it. This may be retried, or called for a resource that doesn't exist.
         """
-        self._made.append(_Made(what, command, remove))
+        self._resources.append(_TrackedResource(description, command, remove))
         try:
-            return make()
+            return create()
         except ClientError as error:
             # A retry may be refused because the first attempt created the resource.
             if not error.response["ResponseMetadata"].get("RetryAttempts"):
-                self._made.pop()
+                self._resources.pop()
             raise
 
     def carry_out(self) -> tuple[LeftoverResource, ...]:
-        """Delete all resources, and return those that are left. Another interrupt aborts this."""
-        left: list[LeftoverResource] = []
+        """Delete the resources, newest first, and return those that couldn't be deleted.
+
+        Ctrl-C stops the cleanup and sets ``interrupted``.
+        """
+        leftovers: list[LeftoverResource] = []
         try:
             deadline = self._clock.now() + LONGEST_SECONDS
-            while self._made:
-                if why := self._remove(self._made[-1], deadline):
-                    left.append(LeftoverResource(self._made[-1].what, why, self._made[-1].command))
-                self._made.pop()
+            while self._resources:
+                if reason := self._delete_with_retries(self._resources[-1], deadline):
+                    leftovers.append(
+                        LeftoverResource(
+                            self._resources[-1].what, reason, self._resources[-1].command
+                        )
+                    )
+                self._resources.pop()
         except KeyboardInterrupt:
             self.interrupted = True
-            left += self.remaining("interrupted before it was removed")
-        return tuple(left)
+            leftovers += self.remaining("interrupted before it was removed")
+        return tuple(leftovers)
 
-    def remaining(self, why: str) -> tuple[LeftoverResource, ...]:
-        """Return the resources whose deletion has not been tried to its end."""
+    def remaining(self, reason: str) -> tuple[LeftoverResource, ...]:
+        """List the resources that still await deletion, as leftovers with the given ``reason``."""
         return tuple(
-            LeftoverResource(made.what, why, made.command) for made in reversed(self._made)
+            LeftoverResource(resource.what, reason, resource.command)
+            for resource in reversed(self._resources)
         )
 
-    def _remove(self, made: _Made, deadline: float) -> str:
-        """Delete one resource; return why that failed, or empty if it is gone."""
-        self._tell(f"removing {made.what}")
+    def _delete_with_retries(self, resource: _TrackedResource, deadline: float) -> str:
+        """Delete one resource, retrying until ``deadline`` unless the error is permanent.
+
+        Returns why the deletion failed, or an empty string if the resource is gone.
+        """
+        self._report_progress(f"removing {resource.what}")
         while True:
             try:
-                made.remove()
+                resource.remove()
             except ClientError as error:
-                if aws_error_code(error) in _GONE:
+                if aws_error_code(error) in _NOT_FOUND_CODES:
                     return ""
-                why = one_line(error)
-                if aws_error_code(error) in _FORBIDDEN:
-                    return why
+                reason = one_line(error)
+                if aws_error_code(error) in _AUTH_ERROR_CODES:
+                    return reason
             except (BotoCoreError, StillThere, Transient) as error:
-                why = one_line(error)
+                reason = one_line(error)
             except QuorumshiftError as error:
                 return one_line(error)
             else:
                 return ""
             if self._clock.now() > deadline:
-                return why
+                return reason
             self._clock.sleep(PAUSE_SECONDS)
 
 
@@ -134,12 +154,15 @@ class Removals:
 
 PORT = 28080
 """The port of the tasks, and the default port of the load balancer."""
-_TO_TESTS = 100
+_TEST_PORT_OFFSET = 100
 """The offset from the production listener's port to the test listener's."""
 
 
 class Balancing:
-    """Creates the load balancer. ``elb``: the ELBv2 client. ``name``: given to every resource."""
+    """Creates the load balancer and its target groups, all named after ``name``.
+
+    ``elb`` is the ELBv2 client, and ``port`` is the production listener's port.
+    """
 
     def __init__(self, elb: Any, name: str, removals: Removals, port: int) -> None:
         self._elb = elb
@@ -150,24 +173,33 @@ class Balancing:
     def build(
         self, vpc: str, subnets: Sequence[str], security_group: str, *, rules: bool
     ) -> tuple[tuple[str, str], str, str]:
-        """Create both target groups, the production rule and the test rule; return their ARNs. Each
-        rule weights the groups 100 and 0 on its own listener, as in a real service. Without
-        ``rules`` the listeners take their place, as CodeDeploy needs."""
-        groups = (self._target_group(vpc, "a"), self._target_group(vpc, "b"))
-        balancer = self._balancer(subnets, security_group)
-        weighed = [
+        """Create the load balancer. Return the ARNs of both target groups, the production rule and
+        the test rule.
+
+        Each rule has its own listener and weights the groups 100 and 0, as in a real service. If
+        ``rules`` is false, the listeners forward directly, as CodeDeploy requires, and their ARNs
+        are returned instead.
+        """
+        groups = (self._create_target_group(vpc, "a"), self._create_target_group(vpc, "b"))
+        balancer = self._create_load_balancer(subnets, security_group)
+        weighted_groups = [
             {"TargetGroupArn": group, "Weight": weight}
             for group, weight in zip(groups, (100, 0), strict=True)
         ]
-        forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": weighed}}
-        route = self._rule if rules else self._listener
-        production = route(balancer, forward, self._port)
-        return groups, production, route(balancer, forward, self._port + _TO_TESTS)
+        forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": weighted_groups}}
+        create_route = self._create_listener_with_rule if rules else self._listener
+        production_route = create_route(balancer, forward, self._port)
+        return (
+            groups,
+            production_route,
+            create_route(balancer, forward, self._port + _TEST_PORT_OFFSET),
+        )
 
-    def _target_group(self, vpc: str, side: str) -> str:
-        elb, name = self._elb, f"{self._name}-{side}"
+    def _create_target_group(self, vpc: str, suffix: str) -> str:
+        """Create a target group with quick health checks and draining, and return its ARN."""
+        elb, name = self._elb, f"{self._name}-{suffix}"
         remove = functools.partial(delete_target_group, elb, name)
-        command = _by_arn("target-group", name, "TargetGroups[0].TargetGroupArn")
+        command = _format_elb_delete_command("target-group", name, "TargetGroups[0].TargetGroupArn")
         create = functools.partial(
             elb.create_target_group,
             Name=name,
@@ -179,52 +211,59 @@ class Balancing:
             HealthyThresholdCount=2,
             Matcher={"HttpCode": "200-499"},
         )
-        made = self._removals.made(f"the target group {name}", command, remove, create)
-        arn = str(made["TargetGroups"][0]["TargetGroupArn"])
+        response = self._removals.made(f"the target group {name}", command, remove, create)
+        arn = str(response["TargetGroups"][0]["TargetGroupArn"])
         elb.modify_target_group_attributes(
             TargetGroupArn=arn,
             Attributes=[{"Key": "deregistration_delay.timeout_seconds", "Value": "5"}],
         )
         return arn
 
-    def _balancer(self, subnets: Sequence[str], group: str) -> str:
+    def _create_load_balancer(self, subnets: Sequence[str], security_group: str) -> str:
         elb, name = self._elb, self._name
         remove = functools.partial(delete_load_balancer, elb, name)
-        command = _by_arn("load-balancer", name, "LoadBalancers[0].LoadBalancerArn")
+        command = _format_elb_delete_command(
+            "load-balancer", name, "LoadBalancers[0].LoadBalancerArn"
+        )
         create = functools.partial(
             elb.create_load_balancer,
             Name=name,
             Subnets=list(subnets),
-            SecurityGroups=[group],
+            SecurityGroups=[security_group],
             Scheme="internal",
             Type="application",
         )
-        made = self._removals.made(f"the load balancer {name}", command, remove, create)
-        return str(made["LoadBalancers"][0]["LoadBalancerArn"])
+        response = self._removals.made(f"the load balancer {name}", command, remove, create)
+        return str(response["LoadBalancers"][0]["LoadBalancerArn"])
 
     def _listener(self, balancer: str, action: dict[str, Any], port: int) -> str:
         """Create a listener, which is deleted together with the load balancer."""
-        made = self._elb.create_listener(
+        response = self._elb.create_listener(
             LoadBalancerArn=balancer, Protocol="HTTP", Port=port, DefaultActions=[action]
         )
-        return str(made["Listeners"][0]["ListenerArn"])
+        return str(response["Listeners"][0]["ListenerArn"])
 
-    def _rule(self, balancer: str, action: dict[str, Any], port: int) -> str:
-        """Create a rule, which is deleted together with its listener."""
-        nothing = {"StatusCode": "404", "ContentType": "text/plain"}
-        otherwise = {"Type": "fixed-response", "FixedResponseConfig": nothing}
-        made = self._elb.create_rule(
-            ListenerArn=self._listener(balancer, otherwise, port),
+    def _create_listener_with_rule(self, balancer: str, action: dict[str, Any], port: int) -> str:
+        """Create a listener with a rule that applies ``action`` to every path, and return the
+        rule's ARN. Both are deleted together with the load balancer."""
+        not_found = {"StatusCode": "404", "ContentType": "text/plain"}
+        default_action = {"Type": "fixed-response", "FixedResponseConfig": not_found}
+        response = self._elb.create_rule(
+            ListenerArn=self._listener(balancer, default_action, port),
             Priority=1,
             Conditions=[{"Field": "path-pattern", "Values": ["/*"]}],
             Actions=[action],
         )
-        return str(made["Rules"][0]["RuleArn"])
+        return str(response["Rules"][0]["RuleArn"])
 
 
-def _by_arn(kind: str, name: str, query: str) -> str:
-    find = f"aws elbv2 describe-{kind}s --names {name} --query '{query}' --output text"
-    return f'aws elbv2 delete-{kind} --{kind}-arn "$({find})"'
+def _format_elb_delete_command(kind: str, name: str, arn_query: str) -> str:
+    """Return a shell command that looks up a load balancer or target group, and deletes it by
+    ARN."""
+    lookup_command = (
+        f"aws elbv2 describe-{kind}s --names {name} --query '{arn_query}' --output text"
+    )
+    return f'aws elbv2 delete-{kind} --{kind}-arn "$({lookup_command})"'
 
 
 # The Lambda function that ECS invokes as the sandbox's hook. It holds a deployment at the
@@ -250,22 +289,28 @@ def handler(event, context):
     held = set(moments) & set(os.environ["HELD"].split())
     return {"hookStatus": "IN_PROGRESS" if held else "SUCCEEDED", "callBackDelay": 10}
 """
-_ASKED = "asked "
+"""The hook's code. It recognizes a rollback by the target revision getting no traffic, and then
+uses the pseudo-stages from ``port.py``. ``HELD`` lists the stages at which it stays pending."""
+_INVOCATION_LOG_PREFIX = "asked "
 
 
 def package() -> bytes:
-    """The function's package: ``hook.py`` with ``handler``."""
-    packed = io.BytesIO()
-    with zipfile.ZipFile(packed, "w") as archive:
+    """Return the hook function's ZIP file."""
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w") as archive:
         archive.writestr("hook.py", SOURCE)
-    return packed.getvalue()
+    return buffer.getvalue()
 
 
-def asked(logs: Any, group: str) -> set[tuple[str, str]]:
-    """List (deployment ARN, stage) for each invocation of the hook function."""
-    lines = paginate(logs.filter_log_events, "events", logGroupName=group)
-    said = [str(line["message"]) for line in lines]
-    return {tuple(json.loads(one.removeprefix(_ASKED))) for one in said if one.startswith(_ASKED)}
+def asked(logs: Any, log_group: str) -> set[tuple[str, str]]:
+    """Read the deployment ARN and stage of each invocation from the hook function's log."""
+    events = paginate(logs.filter_log_events, "events", logGroupName=log_group)
+    messages = [str(event["message"]) for event in events]
+    return {
+        tuple(json.loads(message.removeprefix(_INVOCATION_LOG_PREFIX)))
+        for message in messages
+        if message.startswith(_INVOCATION_LOG_PREFIX)
+    }
 
 
 # The resources that the service needs, each with its deletion. All have the same name.
@@ -277,9 +322,9 @@ NAMESPACE = "quorumshift/probe"
 """The CloudWatch namespace of the alarm's metric."""
 ROLE_SECONDS = 60.0
 """How long a new IAM role may take to propagate."""
-_TRUSTED = ("codedeploy.amazonaws.com", "ecs.amazonaws.com", "lambda.amazonaws.com")
-_OF_TASK_SETS = ("DescribeServices", "DeleteTaskSet", "UpdateServicePrimaryTaskSet")
-_OF_THE_TRAFFIC = (
+_TRUSTED_SERVICES = ("codedeploy.amazonaws.com", "ecs.amazonaws.com", "lambda.amazonaws.com")
+_TASK_SET_ACTIONS = ("DescribeServices", "DeleteTaskSet", "UpdateServicePrimaryTaskSet")
+_LOAD_BALANCER_ACTIONS = (
     "DescribeListeners",
     "DescribeRules",
     "DescribeTargetGroups",
@@ -293,8 +338,12 @@ _OF_THE_TRAFFIC = (
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """The ARNs of the sandbox's resources, and its service's ``network`` configuration. ``rule``,
-    ``test_rule``: weight both ``groups`` for users and tests; listeners if there are no rules.
+    """The ARNs of the sandbox's resources, and its service's ``network`` configuration.
+
+    ``groups``: the two target groups.
+    ``rule``, ``test_rule``: the listener rules for production and test traffic, or the listeners
+    themselves if there are no rules.
+    ``definition``: the task definition.
     """
 
     role: str
@@ -322,7 +371,11 @@ class Workload:
 
 
 class Builder:
-    """Creates the sandbox's resources. ``ask``: AWS service → client. ``port``: the listener's."""
+    """Creates the sandbox's supporting resources, all named after ``name``.
+
+    ``get_client`` returns the client for an AWS service, and ``port`` is the production listener's
+    port.
+    """
 
     def __init__(
         self,
@@ -334,84 +387,103 @@ class Builder:
         workload: Workload | None = None,
     ) -> None:
         self._workload = workload or Workload()
-        self._ask = ask
+        self._get_client = ask
         self._name = name
         self._removals = removals
         self._clock = clock
         self._port = port
 
     def build(self, subnets: Sequence[str], *, rules: bool = True) -> Surroundings:
-        """Create all resources. Raises ``InvalidRequest`` for subnets that cannot be used."""
-        found = self._ask("ec2").describe_subnets(SubnetIds=list(subnets))["Subnets"]
-        by_zone = {one["AvailabilityZone"]: one for one in found}  # one subnet per zone
+        """Create all resources. Raises ``InvalidRequest`` unless the subnets span at least two
+        zones.
+
+        ``rules`` routes traffic with listener rules, rather than the listeners' default actions.
+        """
+        subnet_details = self._get_client("ec2").describe_subnets(SubnetIds=list(subnets))[
+            "Subnets"
+        ]
+        by_zone = {
+            subnet["AvailabilityZone"]: subnet for subnet in subnet_details
+        }  # one subnet per zone
         if len(by_zone) < 2:
             raise InvalidRequest(
                 "the probe's load balancer needs subnets in two Availability Zones"
             )
-        used = [str(one["SubnetId"]) for one in by_zone.values()]
-        vpc = str(found[0]["VpcId"])
-        role = self._role()
-        function = self._function(role)
-        group = self._security_group(vpc)
-        balancing = Balancing(self._ask("elbv2"), self._name, self._removals, self._port)
-        groups, rule, test_rule = balancing.build(vpc, used, group, rules=rules)
-        self._make_alarm()
+        subnet_ids = [str(subnet["SubnetId"]) for subnet in by_zone.values()]
+        vpc = str(subnet_details[0]["VpcId"])
+        role = self._create_role()
+        function = self._create_hook_function(role)
+        security_group = self._create_security_group(vpc)
+        balancer_builder = Balancing(
+            self._get_client("elbv2"), self._name, self._removals, self._port
+        )
+        groups, rule, test_rule = balancer_builder.build(
+            vpc, subnet_ids, security_group, rules=rules
+        )
+        self._create_alarm()
         # Without a public address, tasks in a public subnet would not reach the image.
-        public = all(one.get("MapPublicIpOnLaunch") for one in by_zone.values())
+        public = all(subnet.get("MapPublicIpOnLaunch") for subnet in by_zone.values())
         network = {
-            "subnets": used,
-            "securityGroups": [group],
+            "subnets": subnet_ids,
+            "securityGroups": [security_group],
             "assignPublicIp": "ENABLED" if public or self._workload.public else "DISABLED",
         }
-        return Surroundings(role, function, groups, rule, test_rule, self._define(), network)
+        return Surroundings(
+            role, function, groups, rule, test_rule, self._register_task_definition(), network
+        )
 
-    def _role(self) -> str:
-        iam, name = self._ask("iam"), self._name
+    def _create_role(self) -> str:
+        """Create the role that ECS, CodeDeploy and the hook function share, and return its ARN."""
+        iam, name = self._get_client("iam"), self._name
         remove = functools.partial(delete_role, iam, name)
         command = (
             f"aws iam delete-role-policy --role-name {name} --policy-name {name}; "
             f"aws iam delete-role --role-name {name}"
         )
-        trust = allowing({"Action": "sts:AssumeRole", "Principal": {"Service": list(_TRUSTED)}})
-        made = self._removals.made(
+        trust_policy = allowing(
+            {"Action": "sts:AssumeRole", "Principal": {"Service": list(_TRUSTED_SERVICES)}}
+        )
+        response = self._removals.made(
             f"the role {name}",
             command,
             remove,
-            lambda: iam.create_role(RoleName=name, AssumeRolePolicyDocument=trust),
+            lambda: iam.create_role(RoleName=name, AssumeRolePolicyDocument=trust_policy),
         )
-        partition = str(made["Role"]["Arn"]).split(":")[1]
-        ours = f"arn:{partition}:lambda:*:*:function:{name}"
-        log = f"arn:{partition}:logs:*:*:log-group:/aws/lambda/{name}:*"
-        service = [
-            f"arn:{partition}:ecs:*:*:{kind}"
-            for kind in (f"service/*/{name}", f"task-set/*/{name}/*")
+        partition = str(response["Role"]["Arn"]).split(":")[1]
+        function_arn = f"arn:{partition}:lambda:*:*:function:{name}"
+        log_group_arn = f"arn:{partition}:logs:*:*:log-group:/aws/lambda/{name}:*"
+        service_arns = [
+            f"arn:{partition}:ecs:*:*:{resource}"
+            for resource in (f"service/*/{name}", f"task-set/*/{name}/*")
         ]
         pull_role = self._workload.execution_role
-        grants = allowing(
+        permissions = allowing(
             *([{"Action": "iam:PassRole", "Resource": pull_role}] if pull_role else []),
-            {"Action": [f"ecs:{verb}" for verb in _OF_TASK_SETS], "Resource": service},
+            {"Action": [f"ecs:{verb}" for verb in _TASK_SET_ACTIONS], "Resource": service_arns},
             {"Action": "ecs:CreateTaskSet", "Resource": "*"},
-            {"Action": "lambda:InvokeFunction", "Resource": [ours, f"{ours}:*"]},
-            {"Action": ["logs:CreateLogStream", "logs:PutLogEvents"], "Resource": log},
+            {"Action": "lambda:InvokeFunction", "Resource": [function_arn, f"{function_arn}:*"]},
+            {"Action": ["logs:CreateLogStream", "logs:PutLogEvents"], "Resource": log_group_arn},
             {
-                "Action": [f"elasticloadbalancing:{verb}" for verb in _OF_THE_TRAFFIC],
+                "Action": [f"elasticloadbalancing:{verb}" for verb in _LOAD_BALANCER_ACTIONS],
                 "Resource": "*",
             },
         )
-        iam.put_role_policy(RoleName=name, PolicyName=name, PolicyDocument=grants)
-        return str(made["Role"]["Arn"])
+        iam.put_role_policy(RoleName=name, PolicyName=name, PolicyDocument=permissions)
+        return str(response["Role"]["Arn"])
 
-    def _function(self, role: str) -> str:
-        logs, lambdas, name = self._ask("logs"), self._ask("lambda"), self._name
-        group = f"/aws/lambda/{name}"
+    def _create_hook_function(self, role: str) -> str:
+        """Create the hook's Lambda function and log group, and return the function's ARN once it's
+        ready."""
+        logs, lambda_client, name = self._get_client("logs"), self._get_client("lambda"), self._name
+        log_group = f"/aws/lambda/{name}"
         self._removals.made(
-            f"the log group {group}",
-            f"aws logs delete-log-group --log-group-name {group}",
-            lambda: logs.delete_log_group(logGroupName=group),
-            lambda: logs.create_log_group(logGroupName=group),
+            f"the log group {log_group}",
+            f"aws logs delete-log-group --log-group-name {log_group}",
+            lambda: logs.delete_log_group(logGroupName=log_group),
+            lambda: logs.create_log_group(logGroupName=log_group),
         )
         create = functools.partial(
-            lambdas.create_function,
+            lambda_client.create_function,
             FunctionName=name,
             Role=role,
             Runtime="python3.13",
@@ -419,45 +491,50 @@ class Builder:
             Code={"ZipFile": hook.package()},
             Environment={"Variables": {"HELD": ""}},
         )
-        made = self._removals.made(
+        response = self._removals.made(
             f"the function {name}",
             f"aws lambda delete-function --function-name {name}",
-            lambda: lambdas.delete_function(FunctionName=name),
+            lambda: lambda_client.delete_function(FunctionName=name),
             lambda: self.once_known(create),
         )
-        wait_until_ready(lambdas, made, self._clock)
-        return str(made["FunctionArn"])
+        wait_until_ready(lambda_client, response, self._clock)
+        return str(response["FunctionArn"])
 
-    def once_known(self, make: Callable[[], Any]) -> Any:
+    def once_known(self, call: Callable[[], Any]) -> Any:
         """Retry a call that AWS refuses because a new IAM role has not propagated yet."""
-        return once_role_is_known(make, self._clock)
+        return once_role_is_known(call, self._clock)
 
-    def _security_group(self, vpc: str) -> str:
-        ec2, name = self._ask("ec2"), self._name
+    def _create_security_group(self, vpc: str) -> str:
+        """Create the security group that the load balancer and tasks share, and return its ID. Its
+        members can reach each other on the tasks' port."""
+        ec2, name = self._get_client("ec2"), self._name
         remove = functools.partial(delete_security_group, ec2, name)
-        find = (
+        lookup_command = (
             f"aws ec2 describe-security-groups --filters Name=group-name,Values={name} "
             "--query 'SecurityGroups[0].GroupId' --output text"
         )
-        command = f'aws ec2 delete-security-group --group-id "$({find})"'
+        command = f'aws ec2 delete-security-group --group-id "$({lookup_command})"'
         create = functools.partial(
             ec2.create_security_group, GroupName=name, Description=name, VpcId=vpc
         )
         if tags := [{"Key": key, "Value": value} for key, value in self._workload.group_tags]:
-            tagged = [{"ResourceType": "security-group", "Tags": tags}]
-            create = functools.partial(create, TagSpecifications=tagged)
-        made = self._removals.made(f"the security group {name}", command, remove, create)["GroupId"]
-        itself = {"IpProtocol": "tcp", "FromPort": PORT, "ToPort": PORT}
-        pairs = [{"GroupId": made}]
+            tag_specifications = [{"ResourceType": "security-group", "Tags": tags}]
+            create = functools.partial(create, TagSpecifications=tag_specifications)
+        group_id = self._removals.made(f"the security group {name}", command, remove, create)[
+            "GroupId"
+        ]
+        task_port = {"IpProtocol": "tcp", "FromPort": PORT, "ToPort": PORT}
+        same_group = [{"GroupId": group_id}]
         ec2.authorize_security_group_ingress(
-            GroupId=made, IpPermissions=[{**itself, "UserIdGroupPairs": pairs}]
+            GroupId=group_id, IpPermissions=[{**task_port, "UserIdGroupPairs": same_group}]
         )
-        return str(made)
+        return str(group_id)
 
-    def _make_alarm(self) -> None:
-        watch, name = self._ask("cloudwatch"), self._name
+    def _create_alarm(self) -> None:
+        """Create an alarm that a probe can fire by publishing 1, and clear by publishing 0."""
+        cloudwatch, name = self._get_client("cloudwatch"), self._name
         create = functools.partial(
-            watch.put_metric_alarm,
+            cloudwatch.put_metric_alarm,
             AlarmName=name,
             Namespace=NAMESPACE,
             MetricName=name,
@@ -471,12 +548,13 @@ class Builder:
         self._removals.made(
             f"the alarm {name}",
             f"aws cloudwatch delete-alarms --alarm-names {name}",
-            lambda: watch.delete_alarms(AlarmNames=[name]),
+            lambda: cloudwatch.delete_alarms(AlarmNames=[name]),
             create,
         )
 
-    def _define(self) -> str:
-        ecs, name = self._ask("ecs"), self._name
+    def _register_task_definition(self) -> str:
+        """Register a Fargate task definition for a minimal web server, and return its ARN."""
+        ecs, name = self._get_client("ecs"), self._name
         remove = functools.partial(delete_family, ecs, name)
         command = (
             f"aws ecs deregister-task-definition --task-definition {name}:1; "
@@ -500,16 +578,16 @@ class Builder:
         )
         if self._workload.execution_role:
             create = functools.partial(create, executionRoleArn=self._workload.execution_role)
-        made = self._removals.made(f"the task definition {name}", command, remove, create)
-        return str(made["taskDefinition"]["taskDefinitionArn"])
+        response = self._removals.made(f"the task definition {name}", command, remove, create)
+        return str(response["taskDefinition"]["taskDefinitionArn"])
 
 
-def once_role_is_known(make: Callable[[], T], clock: Clock) -> T:
+def once_role_is_known(call: Callable[[], T], clock: Clock) -> T:
     """Retry a call that AWS refuses because a new IAM role has not propagated yet."""
     deadline = clock.now() + ROLE_SECONDS
     while True:
         try:
-            return make()
+            return call()
         except ClientError as error:
             is_invalid = aws_error_code(error).startswith(
                 ("InvalidParameter", "ValidationException")
@@ -548,21 +626,23 @@ def delete_role(iam: Any, name: str) -> None:
 
 def delete_security_group(ec2: Any, name: str) -> None:
     """Delete the security group of this name, if there is one."""
-    named = [{"Name": "group-name", "Values": [name]}]
-    for group in ec2.describe_security_groups(Filters=named)["SecurityGroups"]:
+    filters = [{"Name": "group-name", "Values": [name]}]
+    for group in ec2.describe_security_groups(Filters=filters)["SecurityGroups"]:
         ec2.delete_security_group(GroupId=group["GroupId"])
 
 
 def delete_family(ecs: Any, family: str) -> None:
-    """Deregister and delete all revisions of a family."""
-    revisions = functools.partial(
+    """Deregister and delete all revisions of a task definition family."""
+    list_revisions = functools.partial(
         paginate, ecs.list_task_definitions, "taskDefinitionArns", familyPrefix=family
     )
-    active = list(revisions(status="ACTIVE"))
-    for arn in active:
+    active_arns = list(list_revisions(status="ACTIVE"))
+    for arn in active_arns:
         ecs.deregister_task_definition(taskDefinition=arn)
-    for some in chunks(sorted({*active, *revisions(status="INACTIVE")}), _MOST_DELETED):
-        ecs.delete_task_definitions(taskDefinitions=some)
+    for batch in chunks(
+        sorted({*active_arns, *list_revisions(status="INACTIVE")}), _MAX_REVISIONS_PER_DELETE
+    ):
+        ecs.delete_task_definitions(taskDefinitions=batch)
 
 
 def allowing(*statements: dict[str, Any]) -> str:

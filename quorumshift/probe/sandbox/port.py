@@ -8,11 +8,11 @@ from typing import Protocol
 from quorumshift.probe.questions import Seen
 
 HANDOVER = "POST_PRODUCTION_TRAFFIC_SHIFT"
-"""The stage in which votes move: all traffic is on the new tasks."""
+"""The lifecycle stage in which a real handover runs, once the new tasks have all traffic."""
 BACK = "back"
-"""Any traffic shift of a rollback."""
+"""A pseudo-stage that matches any traffic shift during a rollback."""
 GUARD = "guard"
-"""The shift of the test traffic in a rollback, where our own hook holds it."""
+"""A pseudo-stage for a rollback's test traffic shift, where quorumshift's real hook pauses it."""
 
 
 class Sandbox(Protocol):
@@ -20,30 +20,39 @@ class Sandbox(Protocol):
     running when a probe begins or ends."""
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
-        """Redeploy the same revision; return the deployment's ARN. ``held``: the stages (or
-        :data:`BACK`, :data:`GUARD`) at which the hook stays pending. ``alarmed``: use the alarm."""
+        """Redeploy the same revision, and return the deployment's ARN.
+
+        The lifecycle hook stays pending at the stages or pseudo-stages in ``held``. If ``alarmed``
+        is set, the sandbox's alarm can roll the deployment back.
+        """
 
     def release(self) -> None:
-        """Make the hook pass from now on."""
+        """Make the lifecycle hook succeed from now on, so that a waiting deployment continues."""
 
     def look(self, deployment: str) -> Seen:
-        """Observe the deployment once."""
+        """Fetch the deployment's status, task counts and traffic share."""
 
     def asked(self, moment: str) -> bool:
-        """Whether the last deployment has invoked the hook at this stage."""
+        """Whether the last deployment has invoked the hook at ``moment``, a stage or
+        pseudo-stage."""
 
     def shows_details(self) -> bool:
-        """Whether both the service and its last deployment show the details of the hook."""
+        """Whether ECS returns ``hookDetails`` for both the service and its last deployment."""
 
     def tasks(self) -> Set[str]:
-        """Return the ids of the tasks whose desired status is RUNNING."""
+        """Return the ARNs of the tasks whose desired status is RUNNING."""
 
     def stop(self, deployment: str) -> bool:
         """Request a rollback of the deployment; return whether ECS accepted the request."""
 
     def protect(self, *, on: bool, new: bool = False) -> None:
-        """Set or clear scale-in protection on the last deployment's old tasks, or the only ones.
-        ``new``: on its new tasks instead. Raises ``ObservationFailed`` if ECS refuses."""
+        """Turn scale-in protection on or off. Raises ``ObservationFailed`` if ECS refuses to turn
+        it on.
+
+        With ``new``, this applies to the last deployment's new tasks. Otherwise, it protects all
+        current tasks, or unprotects those that predate the last deployment.
+        """
 
     def measure(self, *, bad: bool) -> bool:
-        """Publish one value of the alarm's metric; return whether the alarm's state matches yet."""
+        """Publish one value of the alarm's metric, above the threshold if ``bad``. Return whether
+        the alarm's state matches that value yet."""

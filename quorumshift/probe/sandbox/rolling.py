@@ -1,4 +1,5 @@
-"""The sandbox's service with rolling deployments."""
+"""The variant of the probes' throwaway ECS service (the *sandbox*) that uses rolling
+deployments."""
 
 from __future__ import annotations
 
@@ -16,50 +17,64 @@ from quorumshift.probe.questions import Seen
 from quorumshift.probe.sandbox.service import PROTECTED_MINUTES, EcsSandbox
 
 TASKS = 2
-"""ECS protects no more tasks than the service wants, and two deployments must each keep one."""
+"""ECS protects at most ``desiredCount`` tasks, and a probe needs one from each of two
+deployments."""
 BLOCKED = "DEPLOYMENT_BLOCKED"
+"""The reason that ECS returns when a service already has as many protected tasks as it may."""
 
 
 class RollingSandbox(EcsSandbox):
-    """A service of two tasks. Its load balancer only keeps a stopping task alive for a while."""
+    """A service with two tasks. Its load balancer serves only to delay a task's shutdown.
+
+    From ``EcsSandbox``, ``_ask`` returns the client for an AWS service, ``_which`` holds the names
+    of the ECS cluster and service, and ``_around`` holds the service's supporting resources.
+    """
 
     _hooked: Sequence[str] = ()
     _instance = ""
-    """ARN of the container instance that it runs on; empty: Fargate."""
+    """The container instance that the tasks run on, or empty for Fargate."""
     _launch: Mapping[str, Any] = MappingProxyType({})
 
-    def run_on(self, instance: str) -> None:
-        """Run on this EC2 instance (its id). Raises ``InvalidRequest`` unless it is an active and
-        empty one of the cluster: it will be drained."""
+    def run_on(self, instance_id: str) -> None:
+        """Make ``build`` place the tasks on this EC2 instance instead of Fargate.
+
+        The probe will drain the instance, so this raises ``InvalidRequest`` unless it's an active
+        instance of the ECS cluster with no tasks.
+        """
         cluster: dict[str, Any] = {"cluster": self._which["cluster"]}
         arns = paginate(self._ecs.list_container_instances, "containerInstanceArns", **cluster)
-        for some in chunks(list(arns), 100):
-            found = self._ecs.describe_container_instances(containerInstances=some, **cluster)
-            for one in found["containerInstances"]:
-                busy = one.get("runningTasksCount") or one.get("pendingTasksCount")
-                if one["ec2InstanceId"] == instance and one["status"] == "ACTIVE" and not busy:
-                    self._instance = one["containerInstanceArn"]
+        for batch in chunks(list(arns), 100):
+            response = self._ecs.describe_container_instances(containerInstances=batch, **cluster)
+            for candidate in response["containerInstances"]:
+                has_tasks = candidate.get("runningTasksCount") or candidate.get("pendingTasksCount")
+                if (
+                    candidate["ec2InstanceId"] == instance_id
+                    and candidate["status"] == "ACTIVE"
+                    and not has_tasks
+                ):
+                    self._instance = candidate["containerInstanceArn"]
         if not self._instance:
             raise InvalidRequest(
                 f"--instance must be an active container instance in {cluster['cluster']} with no "
                 "running tasks, because the probe drains it"
             )
-        only = {"type": "memberOf", "expression": f"ec2InstanceId == {instance}"}
-        self._launch = {"launchType": "EC2", "placementConstraints": [only]}
+        constraint = {"type": "memberOf", "expression": f"ec2InstanceId == {instance_id}"}
+        self._launch = {"launchType": "EC2", "placementConstraints": [constraint]}
 
     def drain_instance(self) -> str:
-        """Drain it until the sandbox is removed. Returns the ARN of the service's deployment."""
-        which = {"cluster": self._which["cluster"], "containerInstances": [self._instance]}
-        change = functools.partial(self._ecs.update_container_instances_state, **which)
+        """Set the tasks' instance to DRAINING until cleanup reactivates it. Return the ARN of the
+        service's latest deployment, for the caller to poll."""
+        target = {"cluster": self._which["cluster"], "containerInstances": [self._instance]}
+        set_state = functools.partial(self._ecs.update_container_instances_state, **target)
         command = (
-            f"aws ecs update-container-instances-state --cluster {which['cluster']} "
+            f"aws ecs update-container-instances-state --cluster {target['cluster']} "
             f"--container-instances {self._instance} --status ACTIVE"
         )
         self._removals.made(
             "the instance's DRAINING status",
             command,
-            lambda: change(status="ACTIVE"),
-            lambda: change(status="DRAINING"),
+            lambda: set_state(status="ACTIVE"),
+            lambda: set_state(status="DRAINING"),
         )
         return self._deployment
 
@@ -68,17 +83,18 @@ class RollingSandbox(EcsSandbox):
         builder = self._builder()
         self._around = builder.build(subnets)
         configuration = self._configuration(0, alarmed=False)
-        if self._instance:  # ECS drains within the percentages, and EC2 gives no public address
+        if self._instance:
+            # Draining respects the deployment percentages, so let it stop every task.
             configuration |= {"minimumHealthyPercent": 0, "maximumPercent": 100}
-            self._around.network.pop("assignPublicIp")
+            self._around.network.pop("assignPublicIp")  # tasks on EC2 can't have public IPs
         self._create(
             builder, {}, desiredCount=TASKS, deploymentConfiguration=configuration, **self._launch
         )
-        self._await_start(self._newest_but(""))
+        self._await_start(self._newest_but(""))  # the service's first deployment
 
     def deploy_with_hook(self, stages: Sequence[str]) -> str:
-        """Start a deployment with the hook at these stages. Returns its ARN; empty: ECS refuses
-        the hook."""
+        """Start a deployment with the lifecycle hook at these stages. Return its ARN, or an empty
+        string if ECS rejects the hook."""
         self._hooked = stages
         try:
             return self.deploy()
@@ -93,23 +109,24 @@ class RollingSandbox(EcsSandbox):
             self._hooked = ()
 
     def look(self, deployment: str) -> Seen:
-        """See ``ports.Sandbox``. No traffic is shifted."""
+        """Fetch the deployment's state, without a traffic share: rolling deployments shift none."""
         return replace(super().look(deployment), share=None)
 
     def having(self, status: str, tasks: Set[str]) -> list[str]:
-        """Return those of the tasks that have this ``lastStatus``."""
+        """Return the ARNs in ``tasks`` whose ``lastStatus`` is ``status``."""
         if not tasks:
             return []
-        found = self._ecs.describe_tasks(cluster=self._which["cluster"], tasks=sorted(tasks))
-        return sorted(one["taskArn"] for one in found["tasks"] if one["lastStatus"] == status)
+        response = self._ecs.describe_tasks(cluster=self._which["cluster"], tasks=sorted(tasks))
+        return sorted(task["taskArn"] for task in response["tasks"] if task["lastStatus"] == status)
 
     def set_protection(self, task: str, *, on: bool) -> str:
-        """Protect one task, or no longer. Returns why ECS refuses; empty: it does not."""
-        minutes = {"expiresInMinutes": PROTECTED_MINUTES} if on else {}
-        answer = self._ecs.update_task_protection(
-            cluster=self._which["cluster"], tasks=[task], protectionEnabled=on, **minutes
+        """Turn a task's protection on or off. Return why ECS refused, or an empty string on
+        success."""
+        expiry = {"expiresInMinutes": PROTECTED_MINUTES} if on else {}
+        response = self._ecs.update_task_protection(
+            cluster=self._which["cluster"], tasks=[task], protectionEnabled=on, **expiry
         )
-        return next((str(one["reason"]) for one in answer.get("failures") or ()), "")
+        return next((str(failure["reason"]) for failure in response.get("failures") or ()), "")
 
     def drain_for(self, seconds: int) -> None:
         """Set how long a stopping task waits for the load balancer."""
@@ -123,6 +140,8 @@ class RollingSandbox(EcsSandbox):
         self._ecs.stop_task(cluster=self._which["cluster"], task=task)
 
     def _configuration(self, bake_minutes: int, *, alarmed: bool) -> dict[str, Any]:
+        """Build the service's ``deploymentConfiguration``. It reuses only the hook from the
+        blue/green configuration, and only during ``deploy_with_hook``."""
         (hook,) = super()._configuration(bake_minutes, alarmed=alarmed)["lifecycleHooks"]
         return {
             "strategy": "ROLLING",
