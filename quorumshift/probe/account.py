@@ -86,7 +86,9 @@ class AccountProbes:
 
         Raises ``ObservationFailed`` if the deployment doesn't reach the state to be tested.
         """
-        self._started_at, self._evidence, self._poll_times = self._clock.now(), [], []
+        self._started_at = self._clock.now()
+        self._evidence = []
+        self._poll_times = []
         answer = self._probes()[name]()
         return Finding(name, answer, QUESTIONS[name].means(answer), tuple(self._evidence))
 
@@ -235,8 +237,8 @@ class AccountProbes:
         longest_poll_gap = max(later - earlier for earlier, later in pairwise(self._poll_times))
         if answer == "false" and longest_poll_gap > BAKED_SECONDS:
             self._note(
-                f"{longest_poll_gap:.0f} s passed between two polls, so the probe may have missed the "
-                "BAKE_TIME stage"
+                f"{longest_poll_gap:.0f} s passed between two polls, so the probe may have missed "
+                "the BAKE_TIME stage"
             )
             answer = ""
         if state.stage == "BAKE_TIME":

@@ -46,7 +46,8 @@ def read_nodes(urls: Sequence[str], spare: str) -> Nodes:
     endpoints = [
         (_parse_ip_address(url), url.port or _DEFAULT_PORTS[url.scheme]) for url in parsed_urls
     ]
-    scheme, port = parsed_urls[0].scheme, endpoints[0][1]
+    scheme = parsed_urls[0].scheme
+    _, port = endpoints[0]
     if spare:
         parsed_urls.append(_parse_url(url_host(spare) if ip_address(spare) else spare, scheme))
         # A member is added by its address alone, so the default port must be the spare node's.
@@ -56,7 +57,7 @@ def read_nodes(urls: Sequence[str], spare: str) -> Nodes:
         raise InvalidRequest("all node URLs must use the same scheme (http or https)")
     nodes_per_host = Counter(host for host, _ in set(endpoints))
     addresses = [
-        host if (nodes_per_host[host], node_port) == (1, port) else f"{url_host(host)}:{node_port}"
+        host if nodes_per_host[host] == 1 and node_port == port else f"{url_host(host)}:{node_port}"
         for host, node_port in endpoints
     ]
     return Nodes(

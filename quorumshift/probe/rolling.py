@@ -115,7 +115,9 @@ class RollingProbes(AccountProbes):
         self._sandbox.drain_for(5)  # restore the sandbox's usual delay
         self._release(other_task, new_task)
         self._end(deployment)
-        return "true" if refusal == BLOCKED else "false" if still_stopping and not refusal else ""
+        if refusal == BLOCKED:
+            return "true"
+        return "false" if still_stopping and not refusal else ""
 
     def _hooks(self) -> str:
         """Find the stages of a rolling deployment at which ECS invokes a lifecycle hook."""
@@ -144,7 +146,12 @@ class RollingProbes(AccountProbes):
         state = self._watch(
             deployment, lambda state: state.over or self._is_gone(superseded_task), 2 * HELD_SECONDS
         )
-        answer = "end" if self._is_gone(superseded_task) else "leave" if state.over else "wait"
+        if self._is_gone(superseded_task):
+            answer = "end"
+        elif state.over:
+            answer = "leave"
+        else:
+            answer = "wait"
         self._release(superseded_task)
         return answer if self._end(deployment).status == SUCCESSFUL else ""
 

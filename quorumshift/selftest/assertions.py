@@ -245,11 +245,12 @@ def bad_version(before: Observation, after: Observation) -> StepResult:
         return _fail_unless_disturbed(
             name, f"{nodes_down} nodes were down at the same time.", before, after
         )
-    if (nodes_reached := len(after.reached_by(Version.BAD))) != 1:
+    nodes_reached = len(after.reached_by(Version.BAD))
+    if nodes_reached != 1:
         observed = f"The bad version reached {nodes_reached} nodes instead of one."
-        return (_fail_unless_disturbed if nodes_reached else _grade_unfinished)(
-            name, observed, before, after
-        )
+        if nodes_reached:
+            return _fail_unless_disturbed(name, observed, before, after)
+        return _grade_unfinished(name, observed, before, after)
     if not after.rests_on(Version.GOOD):
         observed = f"The bad version was not rolled back within {after.at - before.at:.0f} s."
         return _grade_unfinished(name, observed, before, after)

@@ -34,7 +34,8 @@ class BlueGreenSteps:
         The engine lists its probes in groups, and is safe if at least one in each group passes.
         """
         probe_groups = registry.engine(self.sandbox.names.engine).safety_probes
-        service = self.sandbox.build_blue_green(sandbox_for(probe_groups[0][0]), network, image)
+        first_probe = probe_groups[0][0]
+        service = self.sandbox.build_blue_green(sandbox_for(first_probe), network, image)
         probes = AccountProbes(service, self.clock, self._record_progress, timestamps=False)
         answers: dict[str, str] = {}
         for name in dict.fromkeys(chain(*probe_groups)):
@@ -45,9 +46,9 @@ class BlueGreenSteps:
             answers[name] = probes.ask(name).answer
             after = self.observer.observe()  # raises if the time limit has scaled the service in
             step = safeguards.grade(name, answers, probe_groups)
-            yield (
-                step if step.grade is Grade.OK else assertions.unless_disturbed(step, before, after)
-            )
+            if step.grade is not Grade.OK:
+                step = assertions.unless_disturbed(step, before, after)
+            yield step
 
     def _record_progress(self, text: str) -> None:
         """Save a line of a probe's progress for the report, and show it to the user."""

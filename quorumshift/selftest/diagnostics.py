@@ -104,7 +104,8 @@ class Diagnostics:
 
     def _read_service_events(self) -> Iterator[Line]:
         """Yield the ECS events of the test's services."""
-        ecs, names = self._account.client("ecs"), self._names
+        ecs = self._account.client("ecs")
+        names = self._names
         response = ecs.describe_services(cluster=names.root, services=list(names.services))
         for service in response["services"]:
             for event in service.get("events", ()):
@@ -123,7 +124,8 @@ class Diagnostics:
 
     def _read_function_errors(self) -> Iterator[Line]:
         """Yield the errors, warnings and timeouts that the guard's Lambda functions logged."""
-        logs, log_group = self._account.client("logs"), self._names.guard.shared_logs
+        logs = self._account.client("logs")
+        log_group = self._names.guard.shared_logs
         for event in paginate(logs.filter_log_events, "events", logGroupName=log_group):
             if _PROBLEM_PATTERN.search(event["message"]):
                 yield event["timestamp"] / 1000, _simplify_log_line(event["message"])
@@ -134,7 +136,8 @@ class Diagnostics:
         This reads their histories, because a running execution may be retrying or catching an
         error.
         """
-        stepfunctions, guard = self._account.client("stepfunctions"), self._names.guard
+        stepfunctions = self._account.client("stepfunctions")
+        guard = self._names.guard
         for machine in (guard.deploy, guard.handover):
             arn = self._account.arn("states", f"stateMachine:{machine}")
             executions = paginate(stepfunctions.list_executions, "executions", stateMachineArn=arn)
@@ -143,7 +146,8 @@ class Diagnostics:
 
     def _actions(self) -> Iterator[Line]:
         """Yield the actions that the guard recorded in its evidence log, newest first."""
-        logs, log_group = self._account.client("logs"), evidence_group(self._names.root)
+        logs = self._account.client("logs")
+        log_group = evidence_group(self._names.root)
         for entry in Stream(LoggedAction, STREAM, logs, log_group, self._clock).newest_first():
             yield entry.at, _describe_action(entry)
 

@@ -130,7 +130,8 @@ class LockSteps:
             and not after_release.rests_on(Version.FIRST)
         ):
             refusal = f"it was still in progress after {STOP_SECONDS:.0f} s"
-        refusal = (deployment and self.nodes.rollback_failure(deployment)) or refusal
+        if deployment:  # prefer ECS's own explanation
+            refusal = self.nodes.rollback_failure(deployment) or refusal
         seconds = after_rollback.at - requested_at
         yield assertions.rollback(
             after_release.task(task), refusal, seconds, deregistered=deregistered

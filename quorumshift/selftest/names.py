@@ -41,7 +41,7 @@ class RunNames:
     @classmethod
     def tagged(cls, root: str, kind: str) -> RunNames:
         """Return the names of an earlier run, given the value of its ``TAG``."""
-        return cls(root, kind == QUICK, "" if kind in (QUICK, FULL) else kind)
+        return cls(root, quick=kind == QUICK, engine="" if kind in (QUICK, FULL) else kind)
 
     @property
     def has_guard(self) -> bool:

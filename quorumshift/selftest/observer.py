@@ -129,7 +129,8 @@ class Observer:
     def _read_observation(self) -> Observation:
         """Read the services and tasks once, and update ``tasks``. A known task is described until
         it exits, even if ECS doesn't list it."""
-        cluster, names = self._names.root, self._names.services
+        cluster = self._names.root
+        names = self._names.services
         response = self._ecs.describe_services(cluster=cluster, services=list(names))
         if len(response["services"]) < len(names):
             raise Transient(f"ECS didn't return all services of the cluster {cluster}; try again")

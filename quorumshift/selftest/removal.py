@@ -131,7 +131,8 @@ class Remover:
     def _track_probe_resources(self, name: str) -> None:
         """Register the supporting resources of a blue/green probe's service, in order of
         creation."""
-        client, log_group = self.client, f"/aws/lambda/{name}"
+        client = self.client
+        log_group = f"/aws/lambda/{name}"
         deletions: dict[str, Callable[[], object]] = {
             f"log group {log_group}": partial(
                 client("logs").delete_log_group, logGroupName=log_group
@@ -157,9 +158,10 @@ class Remover:
         """
         leftovers: dict[Layer, tuple[LeftoverResource, ...]] = {}
         for layer, removals in self._layers.items():
-            is_needed = (
-                any(leftovers.values()) if layer is Layer.CLUSTER else leftovers.get(Layer.SERVICES)
-            )
+            if layer is Layer.CLUSTER:
+                is_needed = any(leftovers.values())
+            else:
+                is_needed = bool(leftovers.get(Layer.SERVICES))
             if self.interrupted or is_needed:
                 leftovers[layer] = removals.remaining("the resources above must be removed first")
             else:
@@ -222,16 +224,17 @@ class Remover:
             stacks.delete(stack)
         bucket.keep_only(None)
         # A function's final log lines can recreate its log group after the stack has deleted it.
-        logs, prefix = self.client("logs"), f"/aws/lambda/{self.names.root}-"
-        for group in list(
-            paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)
-        ):
+        logs = self.client("logs")
+        prefix = f"/aws/lambda/{self.names.root}-"
+        groups = list(paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix))
+        for group in groups:
             logs.delete_log_group(logGroupName=group["logGroupName"])
 
     def _stop_tasks(self) -> None:
         """Stop every task. Raises ``StillThere`` until all have stopped, so that cleanup
         retries."""
-        ecs, cluster = self.client("ecs"), self.names.root
+        ecs = self.client("ecs")
+        cluster = self.names.root
         tasks = describe_tasks(ecs, cluster, set())
         for task in tasks:
             if task["desiredStatus"] != "STOPPED":

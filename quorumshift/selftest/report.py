@@ -69,8 +69,8 @@ def announcement(names: RunNames, network: Network, image: str, clean_command: s
         )
     addresses = "public IPs but no port open to the internet" if network.public else "no public IPs"
     rows = {
-        "creates": f"the ECS cluster {names.root}, {resources}, a security group and IAM roles. The "
-        "test deletes them afterwards, and doesn't change your own resources.",
+        "creates": f"the ECS cluster {names.root}, {resources}, a security group and IAM roles. "
+        "The test deletes them afterwards, and doesn't change your own resources.",
         "runs": f"{image} in {and_list(network.subnets)}, with {addresses}",
         "takes": f"an estimated {estimate}",
         "if killed": f"run `{clean_command}` to delete what's left. {if_killed}",
@@ -107,19 +107,23 @@ def left_as_text(leftovers: Sequence[LeftoverResource]) -> str:
 
 def as_markdown(result: SelftestResult) -> str:
     """Render a result for a GitHub issue. The caller must redact it first."""
-    option = f" --engine {result.engine}" if result.engine else " --quick" if result.quick else ""
+    if result.engine:
+        option = f" --engine {result.engine}"
+    elif result.quick:
+        option = " --quick"
+    else:
+        option = ""
     paragraphs = [
         f"## quorumshift selftest{option}",
         *map(markdown, (_describe_verdict(result), *_describe_causes(result))),
         markdown(f"Release {result.release} in {result.region}. The test took {result.seconds} s."),
     ]
-    if step_rows := [
-        (step.name, step.grade.name, step.observed, step.follows) for step in result.steps
-    ]:
+    step_rows = [(step.name, step.grade.name, step.observed, step.follows) for step in result.steps]
+    if step_rows:
         paragraphs.append(
             _format_markdown_table(("step", "grade", "observed", "what it means"), step_rows)
         )
-    if task_rows := [
+    task_rows = [
         (
             task.node,
             task.version,
@@ -130,7 +134,8 @@ def as_markdown(result: SelftestResult) -> str:
             task.stop_code,
         )
         for task in result.tasks
-    ]:
+    ]
+    if task_rows:
         headers = ("node", "version", "created", "started", "stopping", "exited", "stop code")
         paragraphs.append("ECS's task timestamps, in seconds since the first task started:")
         paragraphs.append(_format_markdown_table(headers, task_rows))
@@ -193,7 +198,8 @@ def _format_log(log: DiagnosticLog) -> str:
         + (f" ({entry.count} times)" if entry.count > 1 else "")
         for entry in log.entries
     ]
-    size, cut_index = sum(len(line) + 1 for line in lines), 0
+    size = sum(len(line) + 1 for line in lines)
+    cut_index = 0
     while size > _MAX_LOG_CHARS:
         cut_index = len(lines) // 3
         size -= len(lines.pop(cut_index)) + 1

@@ -166,7 +166,8 @@ def _build_task_timeline(tasks: Iterable[Task], services: tuple[str, ...]) -> tu
     timeline.sort(key=lambda pair: pair[0])
 
     def offset(moment: float | None) -> float | None:
-        return None if moment is None else round(moment - timeline[0][0], 1)
+        origin, _ = timeline[0]
+        return None if moment is None else round(moment - origin, 1)
 
     return tuple(
         TaskTimes(

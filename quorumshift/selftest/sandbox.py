@@ -85,7 +85,8 @@ class Sandbox:
 
     def subscribe(self) -> Inbox:
         """Create a queue, and subscribe it to the guard's topic."""
-        sqs, names = self._client("sqs"), self.names
+        sqs = self._client("sqs")
+        names = self.names
         topic = self._account.arn("sns", names.guard.topic)
         queue = self._account.arn("sqs", names.queue)
         send_permission = {

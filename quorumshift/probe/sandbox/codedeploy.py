@@ -64,7 +64,8 @@ class CodeDeploySandbox(EcsSandbox):
 
         The arguments belong to the ``Sandbox`` interface, and are ignored here.
         """
-        self._old, self._idle = self._tasks(), self._without_traffic()
+        self._old = self._tasks()
+        self._idle = self._without_traffic()
         spec = app_spec(self._around.definition, Blueprint(CONTAINER, PORT, None, None, ()), {})
         del spec["Hooks"]
         response = self._ask("codedeploy").create_deployment(
@@ -101,7 +102,9 @@ class CodeDeploySandbox(EcsSandbox):
     def _make_group(self) -> None:
         """Create the CodeDeploy application and its deployment group. Only the application is
         registered for cleanup, because deleting it also deletes the group."""
-        codedeploy, name, resources = self._ask("codedeploy"), self._name, self._around
+        codedeploy = self._ask("codedeploy")
+        name = self._name
+        resources = self._around
 
         def remove() -> None:
             if self._deployment:

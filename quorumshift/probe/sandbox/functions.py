@@ -23,7 +23,8 @@ def wait_until_ready(lambda_client: Any, function: Mapping[str, Any], clock: Clo
 
     ``function`` is the response to the create or update call. Raises ``ObservationFailed``.
     """
-    name, deadline = function["FunctionName"], clock.now() + _TIMEOUT_SECONDS
+    name = function["FunctionName"]
+    deadline = clock.now() + _TIMEOUT_SECONDS
     while function.get("State") == "Pending" or function.get("LastUpdateStatus") == "InProgress":
         if clock.now() >= deadline:
             raise ObservationFailed(

@@ -22,7 +22,6 @@ from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, c
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError, Transient
 from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import LeftoverResource
-from quorumshift.probe.sandbox import infrastructure as hook
 from quorumshift.probe.sandbox.functions import wait_until_ready
 from quorumshift.probe.sandbox.port import HANDOVER
 
@@ -45,8 +44,12 @@ _NOT_FOUND_CODES = (
     "TargetGroupNotFound",
 )
 _AUTH_ERROR_CODES = (
-    *("AccessDenied", "AccessDeniedException", "UnauthorizedOperation"),
-    *("ExpiredToken", "ExpiredTokenException", "RequestExpired"),
+    "AccessDenied",
+    "AccessDeniedException",
+    "UnauthorizedOperation",
+    "ExpiredToken",
+    "ExpiredTokenException",
+    "RequestExpired",
 )
 _MAX_REVISIONS_PER_DELETE = 10
 """The limit for one DeleteTaskDefinitions call."""
@@ -60,7 +63,7 @@ class StillThere(Exception):
 class _TrackedResource:
     """A resource to delete. ``Removals.create_and_track`` describes the fields."""
 
-    what: str
+    description: str
     command: str
     remove: Callable[[], object]
 
@@ -104,11 +107,10 @@ class Removals:
         try:
             deadline = self._clock.now() + LONGEST_SECONDS
             while self._resources:
-                if reason := self._delete_with_retries(self._resources[-1], deadline):
+                resource = self._resources[-1]
+                if reason := self._delete_with_retries(resource, deadline):
                     leftovers.append(
-                        LeftoverResource(
-                            self._resources[-1].what, reason, self._resources[-1].command
-                        )
+                        LeftoverResource(resource.description, reason, resource.command)
                     )
                 self._resources.pop()
         except KeyboardInterrupt:
@@ -119,7 +121,7 @@ class Removals:
     def remaining(self, reason: str) -> tuple[LeftoverResource, ...]:
         """List the resources that still await deletion, as leftovers with the given ``reason``."""
         return tuple(
-            LeftoverResource(resource.what, reason, resource.command)
+            LeftoverResource(resource.description, reason, resource.command)
             for resource in reversed(self._resources)
         )
 
@@ -128,7 +130,7 @@ class Removals:
 
         Returns why the deletion failed, or an empty string if the resource is gone.
         """
-        self._report_progress(f"removing {resource.what}")
+        self._report_progress(f"removing {resource.description}")
         while True:
             try:
                 resource.remove()
@@ -197,7 +199,8 @@ class Balancing:
 
     def _create_target_group(self, vpc: str, suffix: str) -> str:
         """Create a target group with quick health checks and draining, and return its ARN."""
-        elb, name = self._elb, f"{self._name}-{suffix}"
+        elb = self._elb
+        name = f"{self._name}-{suffix}"
         remove = functools.partial(delete_target_group, elb, name)
         command = _format_elb_delete_command("target-group", name, "TargetGroups[0].TargetGroupArn")
         create = functools.partial(
@@ -220,7 +223,8 @@ class Balancing:
         return arn
 
     def _create_load_balancer(self, subnets: Sequence[str], security_group: str) -> str:
-        elb, name = self._elb, self._name
+        elb = self._elb
+        name = self._name
         remove = functools.partial(delete_load_balancer, elb, name)
         command = _format_elb_delete_command(
             "load-balancer", name, "LoadBalancers[0].LoadBalancerArn"
@@ -434,7 +438,8 @@ class Builder:
 
     def _create_role(self) -> str:
         """Create the role that ECS, CodeDeploy and the hook function share, and return its ARN."""
-        iam, name = self._get_client("iam"), self._name
+        iam = self._get_client("iam")
+        name = self._name
         remove = functools.partial(delete_role, iam, name)
         command = (
             f"aws iam delete-role-policy --role-name {name} --policy-name {name}; "
@@ -474,7 +479,9 @@ class Builder:
     def _create_hook_function(self, role: str) -> str:
         """Create the hook's Lambda function and log group, and return the function's ARN once it's
         ready."""
-        logs, lambda_client, name = self._get_client("logs"), self._get_client("lambda"), self._name
+        logs = self._get_client("logs")
+        lambda_client = self._get_client("lambda")
+        name = self._name
         log_group = f"/aws/lambda/{name}"
         self._removals.made(
             f"the log group {log_group}",
@@ -488,7 +495,7 @@ class Builder:
             Role=role,
             Runtime="python3.13",
             Handler="hook.handler",
-            Code={"ZipFile": hook.package()},
+            Code={"ZipFile": package()},
             Environment={"Variables": {"HELD": ""}},
         )
         response = self._removals.made(
@@ -507,7 +514,8 @@ class Builder:
     def _create_security_group(self, vpc: str) -> str:
         """Create the security group that the load balancer and tasks share, and return its ID. Its
         members can reach each other on the tasks' port."""
-        ec2, name = self._get_client("ec2"), self._name
+        ec2 = self._get_client("ec2")
+        name = self._name
         remove = functools.partial(delete_security_group, ec2, name)
         lookup_command = (
             f"aws ec2 describe-security-groups --filters Name=group-name,Values={name} "
@@ -532,7 +540,8 @@ class Builder:
 
     def _create_alarm(self) -> None:
         """Create an alarm that a probe can fire by publishing 1, and clear by publishing 0."""
-        cloudwatch, name = self._get_client("cloudwatch"), self._name
+        cloudwatch = self._get_client("cloudwatch")
+        name = self._name
         create = functools.partial(
             cloudwatch.put_metric_alarm,
             AlarmName=name,
@@ -554,7 +563,8 @@ class Builder:
 
     def _register_task_definition(self) -> str:
         """Register a Fargate task definition for a minimal web server, and return its ARN."""
-        ecs, name = self._get_client("ecs"), self._name
+        ecs = self._get_client("ecs")
+        name = self._name
         remove = functools.partial(delete_family, ecs, name)
         command = (
             f"aws ecs deregister-task-definition --task-definition {name}:1; "
@@ -589,10 +599,10 @@ def once_role_is_known(call: Callable[[], T], clock: Clock) -> T:
         try:
             return call()
         except ClientError as error:
-            is_invalid = aws_error_code(error).startswith(
-                ("InvalidParameter", "ValidationException")
-            )
-            if not (is_invalid and "assume" in aws_error_message(error)) or clock.now() > deadline:
+            code = aws_error_code(error)
+            is_invalid = code.startswith(("InvalidParameter", "ValidationException"))
+            cannot_assume_role = is_invalid and "assume" in aws_error_message(error)
+            if not cannot_assume_role or clock.now() > deadline:
                 raise
         clock.sleep(PAUSE_SECONDS)
 
