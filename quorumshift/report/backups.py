@@ -1,4 +1,5 @@
-"""What ``status`` and ``recover`` say about snapshots. Each list has the newest first."""
+"""Describes snapshots for ``status`` and ``recover``. Lists of snapshots are sorted newest
+first."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from quorumshift.domain.recovery.quorum_recovery import ManualRestore, SavedSnap
 from quorumshift.domain.recovery.retention import DAY_SECONDS, last_before_losses, series_of
 from quorumshift.report.wrapping import wrap_with_prefix
 
-_MOST_NAMED = 3
+_MAX_LISTED_SNAPSHOTS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,22 +18,22 @@ class SnapshotStatus:
     """The snapshots in a service's bucket."""
 
     daily: bool
-    """Whether one is saved each day, and not only before a deployment."""
+    """Whether a snapshot is saved every day, and not only before a deployment."""
     newest: SavedSnapshot | None
-    """``None``: there is none."""
+    """The newest snapshot, if there is one."""
     age_seconds: int | None
-    """How old that one is."""
+    """The age of the newest snapshot."""
     failure: str
-    """Why the daily snapshot is missing; empty: it is not."""
+    """Why the daily snapshot failed, or empty if it didn't."""
     kept: tuple[SavedSnapshot, ...]
-    """Those that do not expire, because the cluster may have lost data after them."""
+    """The snapshots that don't expire, because the cluster may have lost data after them."""
 
 
 def status_text(status: SnapshotStatus) -> str:
-    """Return the line ``snapshot`` of ``status``."""
+    """Format the ``snapshot`` line of ``quorumshift status``."""
     age = "none yet"
     if status.age_seconds is not None:
-        age = f"the latest is {_duration(status.age_seconds)} old"
+        age = f"the latest is {_format_age(status.age_seconds)} old"
     text = f"{age} (saved {'daily' if status.daily else 'only before deployments'})."
     if status.failure:
         text += f" The daily snapshot FAILED: {status.failure.rstrip('. ')}."
@@ -46,50 +47,54 @@ def status_text(status: SnapshotStatus) -> str:
     return text
 
 
-def _duration(seconds: int) -> str:
+def _format_age(seconds: int) -> str:
     if seconds >= 2 * DAY_SECONDS:
         return f"{seconds // DAY_SECONDS} days"
     return f"{seconds // 3600} h" if seconds >= 3600 else f"{seconds // 60} min"
 
 
 def best_of(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot:
-    """Return the one to restore. Only a daily one is known to be of the guarded cluster."""
+    """Choose the snapshot to restore, which is the newest by default.
+
+    With ``daily``, prefer the newest daily snapshot (only those have a series), because no other
+    kind is known to come from the guarded cluster.
+    """
     return next(filter(series_of, snapshots if daily else ()), snapshots[0])
 
 
 def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple[str, ...]:
-    """Say why another snapshot may be better than the chosen one."""
+    """List the reasons why an older or newer snapshot may be better to restore than ``chosen``."""
     older = snapshots[snapshots.index(chosen) + 1 :]
     before_losses = [snapshot for snapshot in last_before_losses(snapshots) if snapshot in older]
     sentences = [
         "This snapshot may have been taken after data was lost. The cluster was recreated, or "
-        f"its data shrank by more than half, after {_offer(snapshot)}"
-        for snapshot in before_losses[:_MOST_NAMED]
+        f"its data shrank by more than half, after {_describe_alternative(snapshot)}"
+        for snapshot in before_losses[:_MAX_LISTED_SNAPSHOTS]
     ]
-    if more := before_losses[_MOST_NAMED:]:
+    if unlisted_older := before_losses[_MAX_LISTED_SNAPSHOTS:]:
         sentences.append(
-            f"{len(more)} more from before a possible data loss are available. The oldest is "
-            f"{_offer(more[-1])}"
+            f"{len(unlisted_older)} more from before a possible data loss are available. The oldest is "
+            f"{_describe_alternative(unlisted_older[-1])}"
         )
     if not series_of(chosen):
         text = "If this snapshot was taken after the data loss, it does not contain the lost data."
         if older:
-            text += f" An earlier option is {_offer(best_of(older, daily=True))}"
+            text += f" An earlier option is {_describe_alternative(best_of(older, daily=True))}"
         sentences.append(text)
     newer = snapshots[: snapshots.index(chosen)]
     sentences += (
-        f"A newer option, useful only if it predates the data loss, is {_offer(snapshot)}"
-        for snapshot in newer[:_MOST_NAMED]
+        f"A newer option, useful only if it predates the data loss, is {_describe_alternative(snapshot)}"
+        for snapshot in newer[:_MAX_LISTED_SNAPSHOTS]
     )
-    if rest := newer[_MOST_NAMED:]:
+    if unlisted_newer := newer[_MAX_LISTED_SNAPSHOTS:]:
         sentences.append(
-            f"The bucket has {len(rest)} more that are newer. The oldest of those is "
-            f"{_offer(rest[-1])}"
+            f"The bucket has {len(unlisted_newer)} more that are newer. The oldest of those is "
+            f"{_describe_alternative(unlisted_newer[-1])}"
         )
     return tuple(sentences)
 
 
-def _offer(snapshot: SavedSnapshot) -> str:
+def _describe_alternative(snapshot: SavedSnapshot) -> str:
     return (
         f"the snapshot from {snapshot.saved_at} ({snapshot.size:,} bytes). To use it, add "
         f"--snapshot {snapshot.location}"
@@ -97,7 +102,7 @@ def _offer(snapshot: SavedSnapshot) -> str:
 
 
 def restore_page(restore: ManualRestore) -> str:
-    """Render the snapshot and the steps. A command is never folded."""
+    """Format the instructions for restoring a snapshot. Commands are never wrapped."""
     snapshot = restore.snapshot
     lines = [
         f"Snapshot to restore (taken {snapshot.saved_at}, {snapshot.size:,} bytes):",

@@ -11,13 +11,18 @@ if TYPE_CHECKING:
     from quorumshift.guard.model.services import Services
 
 TASK_MINUTES = 2
-"""What is assumed from a task's release until its successor is healthy."""
+"""The assumed time from releasing a task until its replacement is healthy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """``minutes``: of a good version. ``timeout_minutes``: enough for a tool that goes from service
-    to service, and for a rollback at the last node. ``asks``: it also waits for an approval."""
+    """How long a rolling deployment is expected to take.
+
+    ``minutes``: the duration if the new version is healthy.
+    ``timeout_minutes``: a pipeline timeout that allows for a tool that updates one service at a
+    time, and for a rollback at the last node.
+    ``needs_approval``: whether the deployment also waits for an approval.
+    """
 
     minutes: int
     timeout_minutes: int
@@ -25,7 +30,7 @@ class Estimate:
 
     @property
     def text(self) -> str:
-        """What follows the word "takes"."""
+        """The estimate and the timeout advice, worded to follow the label "takes"."""
         approval = ", plus the time needed for approval" if self.asks else ""
         return (
             f"about {self.minutes} minutes, assuming {TASK_MINUTES} minutes per task replacement. "
@@ -35,14 +40,21 @@ class Estimate:
 
 
 def estimate(settings: Settings, services: Services) -> Estimate:
-    """Estimate a deployment of all services. New tasks that wait for their votes start together,
-    as far as ``maximumPercent`` allows. A static member's successor cannot start early."""
-    nodes = sum(int(service.described["desiredCount"]) for service in services)
-    spare = sum(service.spare_tasks for service in services) if settings.manages_members else 0
-    waits = (settings.node_bake_seconds + nodes * settings.policy.stabilisation_seconds) / 60
-    starts = math.ceil(nodes / max(1, spare))
+    """Estimate how long it takes to deploy to all of ``services``.
+
+    With managed membership, new tasks start in batches as large as ``maximumPercent`` allows. With
+    static membership a replacement can't start early, so they start one at a time.
+    """
+    node_count = sum(int(service.described["desiredCount"]) for service in services)
+    spare_tasks = (
+        sum(service.spare_tasks for service in services) if settings.manages_members else 0
+    )
+    wait_minutes = (
+        settings.node_bake_seconds + node_count * settings.policy.stabilisation_seconds
+    ) / 60
+    start_batches = math.ceil(node_count / max(1, spare_tasks))
     return Estimate(
-        minutes=math.ceil(waits + starts * TASK_MINUTES),
-        timeout_minutes=2 * math.ceil(waits + nodes * TASK_MINUTES),
+        minutes=math.ceil(wait_minutes + start_batches * TASK_MINUTES),
+        timeout_minutes=2 * math.ceil(wait_minutes + node_count * TASK_MINUTES),
         asks=bool(settings.approve),
     )

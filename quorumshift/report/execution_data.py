@@ -1,6 +1,15 @@
-"""Reads an execution's data for the reports.
+"""Reads values from a *document*, the JSON data of a ``deploy`` execution.
 
-Nothing here fails on unexpected data: another release may have run the execution, and Step
+The states store their results in the document under these keys, among others:
+
+- ``observation``: the latest poll of the deployment. It includes ``rollout`` (the engine's status),
+  ``meaning`` (the decision on whether to continue) and ``verdict`` (the cluster's health, with the
+  ``evidence`` for it).
+- ``stop``: present once the execution has tried to stop the deployment.
+- ``rollback``: the latest poll of the rollback.
+- ``outcome``: the final result.
+
+Nothing here fails on unexpected data, because another release may have run the execution, and Step
 Functions may have truncated the data.
 """
 
@@ -22,87 +31,98 @@ Document = Mapping[str, Any]
 
 
 def steps(document: Document) -> list[Document]:
-    """The steps that a rolling deployment and its rollback have done: ``kind``, ``address``,
-    ``reason``, ``at``, and ``back`` for those of the rollback."""
+    """List the completed steps of a rolling deployment, followed by those of its rollback.
+
+    Each has ``kind``, ``address``, ``reason``, ``at``, and ``back``, which is true in the rollback.
+    """
     polls = (
         get_mapping(document, "observation"),
         get_mapping(get_mapping(document, "rollback"), "poll"),
     )
     return [
-        {**step, "back": bool(back)}
-        for back, poll in enumerate(polls)
-        for step in _rows(poll, "steps", "kind", "address", "reason")
+        {**step, "back": bool(is_rollback)}
+        for is_rollback, poll in enumerate(polls)
+        for step in _get_valid_rows(poll, "steps", "kind", "address", "reason")
         if isinstance(step.get("at"), (int, float))
     ]
 
 
 def last_poll(document: Document) -> Document:
-    """The latest poll of a rolling deployment or of its rollback; empty between the two."""
-    forward = {} if "stop" in document else get_mapping(document, "observation")
-    return get_mapping(get_mapping(document, "rollback"), "poll") or forward
+    """Return the latest poll of a rolling deployment or its rollback.
+
+    The result is empty if the deployment has stopped and the rollback hasn't been polled yet.
+    """
+    deployment_poll = {} if "stop" in document else get_mapping(document, "observation")
+    return get_mapping(get_mapping(document, "rollback"), "poll") or deployment_poll
 
 
 def phase(document: Document) -> str:
-    """The phase of a rolling deployment that runs. An earlier release stored none."""
+    """Return the phase of a running rolling deployment, inferring it if none is stored, as with
+    earlier releases."""
     if "stop" in document or get_mapping(document, "deployment").get("restores"):
         return Phase.ROLLING_BACK.value
-    begun = Phase.REPLACING if get_mapping(document, "deployment") else Phase.PREPARING
-    return str(get_mapping(document, "observation").get("phase") or begun.value)
+    default_phase = Phase.REPLACING if get_mapping(document, "deployment") else Phase.PREPARING
+    return str(get_mapping(document, "observation").get("phase") or default_phase.value)
 
 
 def phase_text(name: object) -> str:
-    """A phase in words: ``rollingBack`` → ``rolling back``."""
+    """Convert a phase's name to words: ``rollingBack`` → ``rolling back``."""
     return re.sub("[A-Z]", lambda capital: f" {capital[0].lower()}", str(name or ""))
 
 
 def ruled(poll: Document) -> str:
-    """What a poll or a record waits for, after the name of the rule that holds the next node."""
+    """Format a poll's or record's reason for waiting, prefixed with the name of any rule that
+    blocks the next node."""
     rule, text = poll.get("rule"), str(poll.get("waitsFor") or "")
     return f"{rule}: {text}" if rule and text else text
 
 
 def waits_for(document: Document) -> str:
-    """What a rolling deployment that goes on waits for, as a sentence; or empty."""
+    """Return what a rolling deployment is waiting for, or an empty string if it has ended or is
+    being stopped."""
     observation = get_mapping(document, "observation")
-    goes_on = (
+    is_in_progress = (
         get_mapping(observation, "meaning").get("decision") == "wait" and "stop" not in document
     )
-    return str(observation.get("waitsFor") or "") if goes_on else ""
+    return str(observation.get("waitsFor") or "") if is_in_progress else ""
 
 
 def traffic(document: Document) -> Document:
-    """The last measured split of the traffic, ``{"blue", "green"}`` in percent, or empty."""
-    looks = (
+    """Return the last measured traffic percentages, ``{"blue", "green"}``, or an empty mapping."""
+    rollouts = (
         get_mapping(get_mapping(document, key), "rollout") for key in ("rollback", "observation")
     )
-    known = (get_mapping(look, "traffic") for look in looks)
-    return next((found for found in known if _are_weights(found)), {})
+    splits = (get_mapping(engine_status, "traffic") for engine_status in rollouts)
+    return next((split for split in splits if _is_traffic_split(split)), {})
 
 
 def rollout(document: Document) -> Document:
-    """The deployment, as the engine last reported it; empty if there is none."""
+    """Return the deployment's status as the engine last reported it, or an empty mapping."""
     return get_mapping(get_mapping(document, "observation"), "rollout")
 
 
 def stages(document: Document) -> list[Document]:
-    """The deployment's stages in their order: ``name``, ``status``, ``message``."""
-    return _rows(rollout(document), "stages", "name", "status")
+    """List the deployment's stages in order, each with ``name``, ``status`` and ``message``."""
+    return _get_valid_rows(rollout(document), "stages", "name", "status")
 
 
 def checks(document: Document) -> list[Document]:
-    """The result of each hook, as the latest step has read it."""
-    looks = (get_mapping(document, key) for key in ("outcome", "observation"))
-    known = (_rows(look, "checks", "name", "passed", "reason") for look in looks)
-    return next(filter(None, known), [])
+    """List the hook and check results from the final outcome, or else from the latest poll."""
+    sections = (get_mapping(document, key) for key in ("outcome", "observation"))
+    candidates = (
+        _get_valid_rows(section, "checks", "name", "passed", "reason") for section in sections
+    )
+    return next(filter(None, candidates), [])
 
 
 def alarms(document: Document) -> list[Document]:
-    """The deployment's alarms: ``name``, ``ringing``, ``reason``, ``off``."""
-    return _rows(get_mapping(document, "observation"), "alarms", "name", "ringing")
+    """List the deployment's alarms, each with ``name``, ``ringing`` (in ALARM state), ``reason``
+    and ``off`` (disabled in the deployment group)."""
+    return _get_valid_rows(get_mapping(document, "observation"), "alarms", "name", "ringing")
 
 
 def alarms_ignored(document: Document) -> bool:
-    """Whether no alarm stops the deployment, because the request asked for that."""
+    """Whether the request asked that no alarm should stop the deployment."""
     return rollout(document).get("ignoresAlarms") is True
 
 
@@ -117,41 +137,47 @@ def alarm_remark(document: Document, name: str) -> str:
     )
 
 
-def approval(document: Document, pause: ApprovalPoint | None = None) -> Approval:
-    """Return the state of an approval, by default the latest one."""
-    return approval_of(map(_result, checks(document)), pause)
+def approval(document: Document, point: ApprovalPoint | None = None) -> Approval:
+    """Return the state of the approval at ``point``, or of the latest approval by default."""
+    return approval_of(map(_parse_hook_result, checks(document)), point)
 
 
 def stop_request(document: Document) -> StopRequest | None:
-    """Who stopped the deployment and why, from an execution's data or from its record."""
-    rows = _rows(document, "checks", "name", "passed", "reason")
-    return find_stop(map(_result, rows or checks(document)), str(document.get("cause") or ""))
+    """Find who stopped the deployment and why, in an execution's data or in its record."""
+    record_checks = _get_valid_rows(document, "checks", "name", "passed", "reason")
+    return find_stop(
+        map(_parse_hook_result, record_checks or checks(document)), str(document.get("cause") or "")
+    )
 
 
-def _result(check: Document) -> HookResult:
+def _parse_hook_result(check: Document) -> HookResult:
     evidence = dict(get_mapping(check, "evidence"))
     return HookResult(check["name"], check["passed"], check["reason"], evidence)
 
 
 def failures(document: Document) -> list[Document]:
-    """Green tasks that stopped by themselves: ``task``, ``reason``, ``exitCode``."""
-    return _rows(get_mapping(document, "observation"), "failures", "task", "reason")
+    """List the new tasks that stopped unexpectedly, each with ``task``, ``reason`` and
+    ``exitCode``."""
+    return _get_valid_rows(get_mapping(document, "observation"), "failures", "task", "reason")
 
 
 def nodes(document: Document) -> list[Document]:
-    """The cluster's nodes, as last observed: ``address``, ``colour``, ``standing``."""
-    looks = (
+    """List the nodes as last observed, each with ``address``, ``colour`` and ``standing`` (its
+    role)."""
+    clusters = (
         get_mapping(get_mapping(document, key), "cluster") for key in ("rollback", "observation")
     )
-    known = (_rows(look, "nodes", "address", "colour", "standing") for look in looks)
-    return next(filter(None, known), [])
+    candidates = (
+        _get_valid_rows(cluster, "nodes", "address", "colour", "standing") for cluster in clusters
+    )
+    return next(filter(None, candidates), [])
 
 
 def verdict(document: Document) -> Document:
-    """The latest verdict on the cluster: ``decision``, ``reasons``, ``evidence``. Empty during a
-    rollback, when there is none."""
-    if after := get_mapping(get_mapping(document, "outcome"), "cluster"):
-        return after
+    """Return the latest verdict on the cluster's health, with ``decision``, ``reasons`` and
+    ``evidence``. The result is empty during a rollback, which has no verdict."""
+    if final_verdict := get_mapping(get_mapping(document, "outcome"), "cluster"):
+        return final_verdict
     return (
         {}
         if "rollback" in document
@@ -160,65 +186,71 @@ def verdict(document: Document) -> Document:
 
 
 def build_line(document: Document) -> str:
-    """The build in one line. Empty if there is none."""
+    """Describe the image build's status in one line, or return an empty string if there's no
+    build."""
     build = get_mapping(document, "build")
     phase = f", phase {build['phase']}" if build.get("phase") else ""
     return f"{build['id']} {build.get('status') or 'running'}{phase}" if build.get("id") else ""
 
 
 def texts(document: Document, key: str) -> list[str]:
-    """The list of texts under ``key``, or an empty one."""
-    found = document.get(key)
-    return [str(one) for one in found] if isinstance(found, list) else []
+    """Return the list under ``key`` as strings, or an empty list if the value isn't a list."""
+    values = document.get(key)
+    return [str(value) for value in values] if isinstance(values, list) else []
 
 
-def is_declared(found: Document) -> bool:
-    """Whether a verdict's evidence, or an observation, knows only which nodes are ready."""
-    return found.get("membership") == MemberListSource.DECLARED
+def is_declared(evidence: Document) -> bool:
+    """Whether a verdict's evidence (or an observation) is for a declared server, which reports
+    readiness but no member list."""
+    return evidence.get("membership") == MemberListSource.DECLARED
 
 
-def cluster_line(found: Document) -> str:
-    """The evidence of a verdict in one line: voters, learners, leader."""
-    voters, learners, healthy = (texts(found, key) for key in ("voters", "learners", "healthy"))
-    if is_declared(found):
-        leads = f"; leader {found['leader']}" if found.get("leader") else ""
-        return f"nodes {', '.join(voters) or 'none'}{leads}; {len(healthy)} ready"
-    learning = f"; learners {', '.join(learners)}" if learners else ""
+def cluster_line(evidence: Document) -> str:
+    """Summarize a verdict's evidence in one line: the members, the leader and how many are
+    healthy."""
+    voters, learners, healthy = (texts(evidence, key) for key in ("voters", "learners", "healthy"))
+    if is_declared(evidence):
+        leader_clause = f"; leader {evidence['leader']}" if evidence.get("leader") else ""
+        return f"nodes {', '.join(voters) or 'none'}{leader_clause}; {len(healthy)} ready"
+    learners_clause = f"; learners {', '.join(learners)}" if learners else ""
     return (
-        f"voters {', '.join(voters) or 'unknown'}{learning}; "
-        f"leader {found.get('leader') or 'none'}, term {found.get('term')}; "
+        f"voters {', '.join(voters) or 'unknown'}{learners_clause}; "
+        f"leader {evidence.get('leader') or 'none'}, term {evidence.get('term')}; "
         f"{len(healthy)} of {len(voters)} healthy"
     )
 
 
-def tolerance_line(found: Document) -> str:
-    """The evidence of a verdict, without its advice: a rolling deployment stops a voter on
-    purpose, and nobody should bring that one back."""
-    healthy, voters = (len(texts(found, key)) for key in ("healthy", "voters"))
-    if is_declared(found):
+def tolerance_line(evidence: Document) -> str:
+    """Report how many voters are healthy and how many the quorum requires.
+
+    This replaces a verdict's reasons during a rolling deployment, because they would advise
+    bringing back a voter that was stopped on purpose.
+    """
+    healthy, voters = (len(texts(evidence, key)) for key in ("healthy", "voters"))
+    if is_declared(evidence):
         return f"{nodes_are(healthy)} ready"
-    tolerance = found.get("tolerance")
-    spare = (
+    tolerance = evidence.get("tolerance")
+    requirement = (
         f"{healthy - tolerance} required" if isinstance(tolerance, int) else "quorum unconfirmed"
     )
-    return f"{healthy} of {voters} voters healthy ({spare})"
+    return f"{healthy} of {voters} voters healthy ({requirement})"
 
 
-def sentence(said: Document) -> str:
-    """The reasons of a verdict."""
-    return " ".join(texts(said, "reasons"))
+def sentence(health_verdict: Document) -> str:
+    return " ".join(texts(health_verdict, "reasons"))
 
 
-def _rows(document: Document, key: str, *needed: str) -> list[Document]:
-    """The rows under ``key`` that have all ``needed`` keys."""
-    found = document.get(key)
-    rows = found if isinstance(found, list) else []
-    return [row for row in rows if isinstance(row, Mapping) and _has(row, needed)]
+def _get_valid_rows(document: Document, key: str, *required_keys: str) -> list[Document]:
+    """Return the objects in the list under ``key``, skipping any that lack a required key."""
+    value = document.get(key)
+    rows = value if isinstance(value, list) else []
+    return [row for row in rows if isinstance(row, Mapping) and _has_keys(row, required_keys)]
 
 
-def _has(row: Document, needed: Iterable[str]) -> bool:
-    return all(isinstance(row.get(key), (str, bool)) for key in needed)
+def _has_keys(row: Document, required_keys: Iterable[str]) -> bool:
+    """Whether each required key holds a string or a boolean."""
+    return all(isinstance(row.get(key), (str, bool)) for key in required_keys)
 
 
-def _are_weights(found: Document) -> bool:
-    return all(isinstance(found.get(colour), (int, float)) for colour in ("blue", "green"))
+def _is_traffic_split(split: Document) -> bool:
+    return all(isinstance(split.get(colour), (int, float)) for colour in ("blue", "green"))

@@ -1,4 +1,8 @@
-"""Turns an execution's data into the facts that its timeline lists."""
+"""Turns an execution's data into *findings*, the one-line facts that its timeline lists.
+
+The timeline gets an entry whenever the text for a subject changes. Findings with empty text are
+dropped, so the functions here may yield them freely. ``execution_data`` describes the data's keys.
+"""
 
 from __future__ import annotations
 
@@ -32,18 +36,18 @@ from quorumshift.report.execution_data import (
 )
 from quorumshift.report.views import view_of
 
-_BEGUN = ("running", "done", "failed")
+_STARTED_STATUSES = ("running", "done", "failed")
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
     """One fact to report.
 
-    ``kind``: as in ``TimelineEntry``.
-    ``about``: its subject. A changed ``text`` for the same subject makes a new timeline entry.
+    ``kind``: the timeline entry's label, such as ``stage`` or ``alarm``.
+    ``subject``: a key that identifies the same fact from one poll to the next.
     ``text``: one line for the operator.
-    ``data``: the same as JSON values.
-    ``quiet_at_first``: it is only reported once it changes.
+    ``data``: the same fact as JSON values.
+    ``quiet_at_first``: whether to skip the initial text and report only changes.
     """
 
     kind: str
@@ -54,49 +58,60 @@ class Finding:
 
 
 def findings(document: Document) -> tuple[Finding, ...]:
-    """Return one finding for each subject in the data. The later state's finding wins."""
-    found = {one.about: one for one in _all(document) if one.text}
-    return tuple(found.values())
+    """Return one finding for each subject in the data. If a subject has several, the last one
+    wins."""
+    by_subject = {finding.about: finding for finding in _report_all(document) if finding.text}
+    return tuple(by_subject.values())
 
 
-def _all(document: Document) -> Iterator[Finding]:
+def _report_all(document: Document) -> Iterator[Finding]:
+    """Yield every finding, from the request to the outcome, including those with empty text."""
     view = view_of(document)
-    yield from _prepared(document)
+    yield from _report_preparation(document)
     for step in steps(document):
         text = f"{step['kind']} {step.get('node') or step['address']}: {step['reason']}"
         yield Finding("step", f"step {step['at']} {text}", text, dict(step))
-    yield from _stages(document)
+    yield from _report_stages(document)
     if weights := view.traffic():
         text = f"blue {weights['blue']:g}%, green {weights['green']:g}%"
         yield Finding("traffic", "traffic", text, dict(weights))
     for check in checks(document):
         text = f"{check['name']}: {pass_or_fail(check['passed'])}. {check['reason']}"
         yield Finding(view.check, f"hook {check['name']}", text, dict(check))
-    waits = get_mapping(get_mapping(document, "observation"), "analysis").get("waits")
-    yield Finding("metrics", "analysis", str(waits or ""))
-    yield from _alarms(document)
-    yield from _failures(document)
-    yield from _cluster(document)
+    metrics_wait = get_mapping(get_mapping(document, "observation"), "analysis").get("waits")
+    yield Finding("metrics", "analysis", str(metrics_wait or ""))
+    yield from _report_alarms(document)
+    yield from _report_failed_tasks(document)
+    yield from _report_cluster(document)
     if last_poll(document).get("phase") and "outcome" not in document:
         yield Finding("phase", "phase", phase_text(phase(document)), {"phase": phase(document)})
     yield Finding(
         "waits", "waits", waits_for(document) and ruled(get_mapping(document, "observation"))
     )
-    unseen = str(get_mapping(document, "observation").get("unseen") or "")
-    yield Finding("error", "unseen", unseen and f"Could not query AWS: {unseen}")
-    yield from _meaning(get_mapping(get_mapping(document, "observation"), "meaning"))
-    yield from _undone(document)
-    yield from _outcome(document)
+    aws_error = str(get_mapping(document, "observation").get("unseen") or "")
+    yield Finding("error", "unseen", aws_error and f"Could not query AWS: {aws_error}")
+    yield from _report_assessment_error(
+        get_mapping(get_mapping(document, "observation"), "meaning")
+    )
+    yield from _report_rollback(document)
+    yield from _report_outcome(document)
 
 
-def _prepared(document: Document) -> Iterator[Finding]:
+def _report_preparation(document: Document) -> Iterator[Finding]:
+    """Yield findings for everything up to the creation of the deployment.
+
+    That covers the request, any wait for another execution (``claim``), any deployment that was
+    stopped to make way (``room``), the build, the revision, the health check and pre-deploy steps.
+    """
     request = view_of(document).request()
-    yield Finding("request", "request", "; ".join(map(_asked, request.items())), request)
+    yield Finding(
+        "request", "request", "; ".join(map(_format_request_item, request.items())), request
+    )
     claim = get_mapping(document, "claim")
-    if other := claim.get("waitsFor"):
+    if other_execution := claim.get("waitsFor"):
         until = datetime.fromtimestamp(claim["until"], UTC)
         text = (
-            f"waiting for the pre-deploy steps of execution {other} to end, which they will by "
+            f"waiting for the pre-deploy steps of execution {other_execution} to end, which they will by "
             f"{until:%H:%M} UTC"
         )
         if task := claim.get("task"):
@@ -105,18 +120,24 @@ def _prepared(document: Document) -> Iterator[Finding]:
                 f"latest. To stop it, run `{format_stop_command(task)}`"
             )
         yield Finding("deployment", "claim", text, dict(claim))
-    room = get_mapping(document, "room")
-    if room.get("deployment"):
-        yield Finding("deployment", "room", str(room.get("reason") or ""), dict(room))
+    preemption = get_mapping(document, "room")
+    if preemption.get("deployment"):
+        yield Finding("deployment", "room", str(preemption.get("reason") or ""), dict(preemption))
     build = get_mapping(document, "build")
     yield Finding("build", "build", build_line(document), dict(build))
     if build.get("log"):
         yield Finding("build", "build's log", f"log: {build['log']}")
     revision = get_mapping(document, "revision")
     if revision.get("to"):
-        known = revision.get("registered")
-        how = "" if known is None else " (registered)" if known else (" (already registered)")
-        text = f"{arn_suffix(revision.get('from'))} → {arn_suffix(revision['to'])}{how}"
+        newly_registered = revision.get("registered")
+        origin = (
+            ""
+            if newly_registered is None
+            else " (registered)"
+            if newly_registered
+            else (" (already registered)")
+        )
+        text = f"{arn_suffix(revision.get('from'))} → {arn_suffix(revision['to'])}{origin}"
         yield Finding("revision", "revision", f"{text}, {revision.get('image')}", dict(revision))
     for text in texts(revision, "warnings"):
         yield Finding("revision", f"warning {text}", f"CAUTION: {text}")
@@ -133,14 +154,15 @@ def _prepared(document: Document) -> Iterator[Finding]:
         yield Finding("deployment", f"task of {step['name']}", text, dict(step))
     deployment = get_mapping(document, "deployment")
     if deployment.get("id"):
-        how = ("created by an earlier attempt") if deployment.get("adopted") else "created"
-        how = ("tracks an ECS deployment") if request.get("follow") else how
-        where = ", ".join(texts(deployment, "services"))
-        text = f"{deployment['id']} {how}{where and f' in {where}'}"
+        origin = ("created by an earlier attempt") if deployment.get("adopted") else "created"
+        origin = ("tracks an ECS deployment") if request.get("follow") else origin
+        services = ", ".join(texts(deployment, "services"))
+        text = f"{deployment['id']} {origin}{services and f' in {services}'}"
         yield Finding("deployment", "deployment", text, dict(deployment))
 
 
-def _asked(item: tuple[str, Any]) -> str:
+def _format_request_item(item: tuple[str, Any]) -> str:
+    """Format one request option as ``key value``, joining nested values with commas."""
     key, value = item
     if isinstance(value, Mapping):
         value = ", ".join(f"{part} {text}" for part, text in value.items() if text)
@@ -149,30 +171,30 @@ def _asked(item: tuple[str, Any]) -> str:
     return f"{key} {value}"
 
 
-def _stages(document: Document) -> Iterator[Finding]:
+def _report_stages(document: Document) -> Iterator[Finding]:
     for stage in stages(document):
-        if stage["status"] in _BEGUN:
+        if stage["status"] in _STARTED_STATUSES:
             message = f": {stage['message']}" if stage.get("message") else ""
             text = f"{stage['name']} {stage['status']}{message}"
             yield Finding("stage", f"stage {stage['name']}", text, dict(stage))
 
 
-def _alarms(document: Document) -> Iterator[Finding]:
+def _report_alarms(document: Document) -> Iterator[Finding]:
     for alarm in alarms(document):
-        rings = f"is in ALARM state{alarm_remark(document, alarm['name'])}"
-        quiet = (
+        firing_text = f"is in ALARM state{alarm_remark(document, alarm['name'])}"
+        quiet_text = (
             ("is disabled in the deployment group")
             if alarm.get("off")
             else ("is not in ALARM state")
         )
-        what = f"{rings}: {alarm.get('reason')}" if alarm["ringing"] else quiet
-        about = f"alarm {alarm['name']}"
-        text = f"{alarm['name']} {what}"
+        status = f"{firing_text}: {alarm.get('reason')}" if alarm["ringing"] else quiet_text
+        subject = f"alarm {alarm['name']}"
+        text = f"{alarm['name']} {status}"
         unremarkable = not alarm["ringing"] and not alarm.get("off")
-        yield Finding("alarm", about, text, dict(alarm), quiet_at_first=unremarkable)
+        yield Finding("alarm", subject, text, dict(alarm), quiet_at_first=unremarkable)
 
 
-def _failures(document: Document) -> Iterator[Finding]:
+def _report_failed_tasks(document: Document) -> Iterator[Finding]:
     for failure in failures(document):
         code = failure.get("exitCode")
         exit_code = f", exit code {code}" if code is not None else ""
@@ -181,44 +203,57 @@ def _failures(document: Document) -> Iterator[Finding]:
         yield Finding("task", f"task {failure['task']}", text, dict(failure))
 
 
-def _cluster(document: Document) -> Iterator[Finding]:
+def _report_cluster(document: Document) -> Iterator[Finding]:
+    """Yield the number of voters of each colour, and a summary of the cluster's health."""
     view = view_of(document)
-    votes = [str(node["colour"]) for node in view.observed_nodes() if node["standing"] == "voter"]
-    counts = {colour: votes.count(colour) for colour in sorted(set(votes))}
-    words = view.sides() | {"none": view.without_task}
-    text = ", ".join(f"{many} {words.get(colour, colour)}" for colour, many in counts.items())
-    said = get_mapping(get_mapping(document, "observation"), "verdict")
-    kind = "nodes" if is_declared(get_mapping(said, "evidence")) else "votes"
+    voter_colours = [
+        str(node["colour"]) for node in view.observed_nodes() if node["standing"] == "voter"
+    ]
+    counts = {colour: voter_colours.count(colour) for colour in sorted(set(voter_colours))}
+    colour_labels = view.sides() | {"none": view.without_task}
+    text = ", ".join(
+        f"{count} {colour_labels.get(colour, colour)}" for colour, count in counts.items()
+    )
+    verdict = get_mapping(get_mapping(document, "observation"), "verdict")
+    kind = "nodes" if is_declared(get_mapping(verdict, "evidence")) else "votes"
     yield Finding(kind, "votes", text, dict(counts))
-    if found := get_mapping(said, "evidence"):
-        why = "" if view.expects(said) else f". {sentence(said)}"
-        data = {"decision": said.get("decision"), **found}
-        yield Finding("raft", "cluster", view.named(f"{cluster_line(found)}{why}"), data)
+    if evidence := get_mapping(verdict, "evidence"):
+        reasons = "" if view.expects(verdict) else f". {sentence(verdict)}"
+        data = {"decision": verdict.get("decision"), **evidence}
+        yield Finding("raft", "cluster", view.named(f"{cluster_line(evidence)}{reasons}"), data)
 
 
-def _meaning(meaning: Document) -> Iterator[Finding]:
-    if meaning.get("error"):
-        advice = f". {meaning['advice']}" if meaning.get("advice") else ""
-        text = f"{meaning['error']}: {str(meaning.get('cause')).removesuffix('.')}{advice}"
-        yield Finding("error", "meaning", text, dict(meaning))
+def _report_assessment_error(assessment: Document) -> Iterator[Finding]:
+    """Yield the error, its cause and any advice if the latest poll found that the deployment
+    failed."""
+    if assessment.get("error"):
+        advice = f". {assessment['advice']}" if assessment.get("advice") else ""
+        text = f"{assessment['error']}: {str(assessment.get('cause')).removesuffix('.')}{advice}"
+        yield Finding("error", "meaning", text, dict(assessment))
 
 
-def _undone(document: Document) -> Iterator[Finding]:
+def _report_rollback(document: Document) -> Iterator[Finding]:
+    """Yield the result of the attempt to stop the deployment, and the progress of its rollback."""
     stop, rollback = get_mapping(document, "stop"), get_mapping(document, "rollback")
     if stop:
-        how = "was stopped" if stop.get("wasRunning") else ("had already ended")
-        how = ("could no longer be stopped") if stop.get("unstoppable") else how
-        how = ("had already succeeded") if stop.get("progress") == "succeeded" else how
-        yield Finding("stop", "stop", f"the deployment {how}", dict(stop))
-    if undo := view_of(document).undone_by(rollback.get("undo")):
-        yield Finding("rollback", "undo", f"rolling back with deployment {undo}", {"undo": undo})
+        stop_result = "was stopped" if stop.get("wasRunning") else ("had already ended")
+        stop_result = ("could no longer be stopped") if stop.get("unstoppable") else stop_result
+        stop_result = (
+            ("had already succeeded") if stop.get("progress") == "succeeded" else stop_result
+        )
+        yield Finding("stop", "stop", f"the deployment {stop_result}", dict(stop))
+    if rollback_id := view_of(document).undone_by(rollback.get("undo")):
+        yield Finding(
+            "rollback", "undo", f"rolling back with deployment {rollback_id}", {"undo": rollback_id}
+        )
     data = {key: rollback.get(key) for key in ("decision", "reason", "undo")}
     yield Finding("rollback", "rollback", str(rollback.get("reason") or ""), data)
 
 
-def _outcome(document: Document) -> Iterator[Finding]:
+def _report_outcome(document: Document) -> Iterator[Finding]:
+    """Yield the cluster's final health and the reason for the execution's result."""
     outcome = get_mapping(document, "outcome")
-    cluster = get_mapping(outcome, "cluster")
-    text = view_of(document).named(sentence(cluster))
-    yield Finding("raft", "cluster after", text, dict(cluster))
+    verdict = get_mapping(outcome, "cluster")
+    text = view_of(document).named(sentence(verdict))
+    yield Finding("raft", "cluster after", text, dict(verdict))
     yield Finding("outcome", "outcome", str(outcome.get("cause") or ""))

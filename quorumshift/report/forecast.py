@@ -1,9 +1,10 @@
 """Previews a handover for ``quorumshift plan``: its path, the predicted outcome if one task stopped
 at any step, and the calls that a deployment makes.
 
-Each row of the path says who votes, leads and is locked. It is turned into the observation of that
-moment, one task is removed, and the planner decides on that. Future rows assume that all went well
-until then: tasks are ready, and new members have caught up.
+The *path* has one row for the present (without a step) and one for each planned step. A row lists
+which nodes vote, lead and are locked. To predict a failure, we simulate the observation at a row,
+remove one task, and ask the planner what it would do. Future rows assume that all went well until
+then: tasks are ready, and new members have caught up.
 """
 
 from __future__ import annotations
@@ -44,13 +45,13 @@ from quorumshift.domain.serialization import also_written_as, stored_as
 
 
 class PredictedOutcome(StrEnum):
-    """How a handover would continue, the best first.
+    """How a handover would continue, ordered from best to worst.
 
-    ``WAITS``: until ECS has replaced a task, or what is missing is there; after the settle deadline
-    it reverses if that is safe.
-    ``TURNS_BACK``: the votes go back to blue.
+    ``WAITS``: it waits for ECS to replace a task, or for whatever else is missing. After the settle
+    deadline, it reverses if that is safe.
+    ``TURNS_BACK``: the votes move back to blue.
     ``STUCK``: no step is safe until the operator acts.
-    ``QUORUM_LOST``: the cluster takes no writes.
+    ``QUORUM_LOST``: the cluster can't accept writes.
     """
 
     GOES_ON = "goesOn"
@@ -69,7 +70,7 @@ class TaskLoss:
     role: RaftRole = field(metadata=stored_as("standing"))
     """Its node's role in the cluster at that row."""
     tolerance: int
-    """How many more voters could fail then; negative: the quorum is lost."""
+    """How many more voters could fail afterwards. Negative if the quorum is lost."""
     election: bool
     """Whether the node leads, so that another leader must be elected first."""
     outlook: PredictedOutcome = field(metadata=also_written_as("fate"))
@@ -90,50 +91,66 @@ class Objective:
     policy: Policy
     """The team's policy for the cluster."""
     least: int = 0
-    """The least number of voters of that colour, even if the service wants fewer tasks."""
+    """The minimum number of voters of that colour, even if the service wants fewer tasks."""
 
-    def plan(self, seen: ClusterObservation) -> Plan:
-        """The next step. If that only takes or renews locks, the step after them."""
-        for _ in range(len(seen.nodes) + 1):
-            found = plan(seen, self.voters(seen), self.dialect, self.policy)
-            step = found.step
+    def plan(self, observation: ClusterObservation) -> Plan:
+        """Plan the handover, looking past any lock or release steps that aren't part of the path.
+
+        The planner may first ask for lock upkeep, such as a renewal, which reveals nothing about
+        the handover. Simulate each such step, and plan again.
+        """
+        for _ in range(len(observation.nodes) + 1):
+            next_plan = plan(observation, self.voters(observation), self.dialect, self.policy)
+            step = next_plan.step
             if step is None or step.kind not in (StepKind.LOCK, StepKind.RELEASE):
-                return found
-            if len(found.path) > 1 and found.path[1].step == step:
-                return found
-            until = seen.at + self.policy.lock_minutes * 60 if step.kind is StepKind.LOCK else None
-            seen = _with_locks(seen, step.tasks, until)
-        return found
+                return next_plan
+            if len(next_plan.path) > 1 and next_plan.path[1].step == step:
+                return next_plan
+            locked_until = (
+                observation.at + self.policy.lock_minutes * 60
+                if step.kind is StepKind.LOCK
+                else None
+            )
+            observation = _simulate_locks(observation, step.tasks, locked_until)
+        return next_plan
 
-    def voters(self, seen: ClusterObservation) -> Goal:
-        """Which nodes should vote."""
-        return goal_for(seen, self.goal, least=self.least)
+    def voters(self, observation: ClusterObservation) -> Goal:
+        """Choose the nodes that should be voters when the handover ends."""
+        return goal_for(observation, self.goal, least=self.least)
 
     def back(self) -> Objective:
-        """The same rules for the reverse handover."""
+        """Return the objective of the reverse handover: blue voters, under the same policy."""
         return Objective(Colour.BLUE, self.dialect, self.policy)
 
 
 def forecast(
     observation: ClusterObservation, path: Sequence[PathRow], objective: Objective
 ) -> tuple[TaskLosses, ...]:
-    """Predict, for each row of ``path``, the loss of each task, in the observation's order."""
+    """Predict the effect of losing each task at each row of ``path``, in the observation's node
+    order."""
     return tuple(
-        _losses(reached(observation, caught_up(row), objective), row, objective) for row in path
+        _predict_losses_at_row(reached(observation, caught_up(row), objective), row, objective)
+        for row in path
     )
 
 
 def caught_up(row: PathRow) -> PathRow:
-    """Return the row as it is once the voter that its step admitted is healthy."""
+    """If the row's step admits a member, return the row with that member counted as healthy."""
     if row.step is None or row.step.kind is not StepKind.ADMIT:
         return row
-    return replace(row, unhealthy=tuple(at for at in row.unhealthy if at != row.step.address))
+    return replace(
+        row, unhealthy=tuple(address for address in row.unhealthy if address != row.step.address)
+    )
 
 
 def reached(
     observation: ClusterObservation, row: PathRow, objective: Objective
 ) -> ClusterObservation:
-    """Build the observation at ``row``. For the present that is ``observation`` itself."""
+    """Simulate what would be observed once the handover has reached ``row``.
+
+    Raises ``ValueError`` for a future row if the cluster has no leader, because the simulated
+    members' status reports are copied from the leader's.
+    """
     if row.step is None:
         return observation
     health = health_of(observation, objective.policy)
@@ -141,122 +158,150 @@ def reached(
         raise ValueError("cannot plan a handover without a leader: " + health.why_leaderless)
     leader = observation.node(row.leader)
     healthy_report = replace(
-        health.leader.report, leader=_raft_id(leader) if leader else None, voters=None
+        health.leader.report, leader=_get_raft_id(leader) if leader else None, voters=None
     )
     capable = fully_capable(observation)
-    wanted = objective.voters(observation).voters
-    until = observation.at + objective.policy.lock_minutes * 60
-    ended = row.step.address if row.step.kind is StepKind.END else None
+    planned_voters = objective.voters(observation).voters
+    locked_until = observation.at + objective.policy.lock_minutes * 60
+    stopped_address = row.step.address if row.step.kind is StepKind.END else None
 
-    def then(node: Node) -> Node:
-        node = replace(node, report=None) if node.address == ended else node
-        role = _standing(node.address, row)
-        member = role is not RaftRole.NON_MEMBER
+    def simulate_node(node: Node) -> Node:
+        node = replace(node, report=None) if node.address == stopped_address else node
+        role = _get_role(node.address, row)
+        is_member = role is not RaftRole.NON_MEMBER
         unhealthy = node.address in row.unhealthy
         return replace(
             node,
             role=role,
-            ready=node.task is not None and (node.ready or member or node.address in wanted),
-            locked_until=until if node.address in row.locked else None,
-            raft_id=_raft_id(node) if member else None,
-            report=_unhealthy_report(node, healthy_report)
+            ready=node.task is not None
+            and (node.ready or is_member or node.address in planned_voters),
+            locked_until=locked_until if node.address in row.locked else None,
+            raft_id=_get_raft_id(node) if is_member else None,
+            report=_build_unhealthy_report(node, healthy_report)
             if unhealthy
-            else _healthy_report(node, healthy_report, limited=node.address not in capable)
-            if member
+            else _build_healthy_report(node, healthy_report, limited=node.address not in capable)
+            if is_member
             else None,
         )
 
-    return replace(observation, nodes=tuple(then(node) for node in observation.nodes))
+    return replace(observation, nodes=tuple(simulate_node(node) for node in observation.nodes))
 
 
-def outlook(seen: ClusterObservation, objective: Objective) -> PredictedOutcome:
+def outlook(observation: ClusterObservation, objective: Objective) -> PredictedOutcome:
     """Predict how a handover would continue from this observation."""
-    onward = objective.plan(seen)
-    if _goes_on(onward):
+    next_plan = objective.plan(observation)
+    if _can_proceed(next_plan):
         return PredictedOutcome.GOES_ON
     if (
-        membership_problems(seen, objective.policy)
-        or health_of(seen, objective.policy).leader is None
+        membership_problems(observation, objective.policy)
+        or health_of(observation, objective.policy).leader is None
     ):
         return PredictedOutcome.WAITS
-    if onward.path and onward.path[0].tolerance < 0:
+    if next_plan.path and next_plan.path[0].tolerance < 0:
         return PredictedOutcome.QUORUM_LOST
-    waits = onward.decision is PlanDecision.WAIT
-    if waits and (len(onward.path) > 1 or lacks_tasks(seen, objective)):
+    waits = next_plan.decision is PlanDecision.WAIT
+    if waits and (len(next_plan.path) > 1 or lacks_tasks(observation, objective)):
         return PredictedOutcome.WAITS
-    return _outlook_back(seen, objective)
+    return _predict_reversal(observation, objective)
 
 
-def lacks_tasks(seen: ClusterObservation, objective: Objective) -> bool:
-    """Whether ECS will start more tasks of the goal."""
-    return awaits_tasks(seen, objective.voters(seen))
+def lacks_tasks(observation: ClusterObservation, objective: Objective) -> bool:
+    """Whether ECS has yet to start some tasks of the colour that should vote."""
+    return awaits_tasks(observation, objective.voters(observation))
 
 
-def _losses(seen: ClusterObservation, row: PathRow, objective: Objective) -> TaskLosses:
-    wanted = objective.voters(seen).voters
-    known: dict[object, PredictedOutcome] = {}
-    found = []
-    for node in seen.nodes:
+def _predict_losses_at_row(
+    observation: ClusterObservation, row: PathRow, objective: Objective
+) -> TaskLosses:
+    """Predict the effect of losing each task, given the observation simulated for ``row``."""
+    planned_voters = objective.voters(observation).voters
+    outcome_cache: dict[object, PredictedOutcome] = {}
+    losses = []
+    for node in observation.nodes:
         if node.task is None:
             continue
-        left = row.without(frozenset({node.address}))
+        tolerance = row.without(frozenset({node.address}))
         leads = node.address == row.leader
         # Nodes that the planner cannot tell apart have the same predicted outcome.
-        alike = (_what_a_plan_sees(node, seen.at), leads, node.address in wanted, left)
-        if alike not in known:
-            known[alike] = (
-                PredictedOutcome.QUORUM_LOST
-                if left < 0
-                else _outlook_without(seen, node, leads, objective)
-            )
-        found.append(TaskLoss(node.address, node.role, left, leads, known[alike]))
-    return tuple(found)
-
-
-def _outlook_without(
-    seen: ClusterObservation, node: Node, leads: bool, objective: Objective
-) -> PredictedOutcome:
-    """Predict the outcome once the node's task has stopped; for a leader, the worst of all
-    elections."""
-    after = _without(seen, node)
-    outcomes = list(_elections(after, seen, objective)) if leads else [after]
-    order = list(PredictedOutcome)
-    return max((_with_replacement(one, node, objective) for one in outcomes), key=order.index)
-
-
-def _with_replacement(
-    seen: ClusterObservation, node: Node, objective: Objective
-) -> PredictedOutcome:
-    """Predict the outcome without ``node``: ``WAITS`` if the handover can continue once ECS has
-    replaced its task."""
-    if objective.plan(seen).decision is PlanDecision.WAIT or lacks_tasks(seen, objective):
-        replacement = Node(
-            f"{node.address}+", node.colour, RaftRole.NON_MEMBER, f"{node.task}+", ready=True
+        cache_key = (
+            _build_planner_key(node, observation.at),
+            leads,
+            node.address in planned_voters,
+            tolerance,
         )
-        replaced = replace(seen, nodes=(*seen.nodes, replacement))
-        if _goes_on(objective.plan(replaced)):
+        if cache_key not in outcome_cache:
+            outcome_cache[cache_key] = (
+                PredictedOutcome.QUORUM_LOST
+                if tolerance < 0
+                else _predict_after_loss(observation, node, leads, objective)
+            )
+        losses.append(TaskLoss(node.address, node.role, tolerance, leads, outcome_cache[cache_key]))
+    return tuple(losses)
+
+
+def _predict_after_loss(
+    observation: ClusterObservation, node: Node, leads: bool, objective: Objective
+) -> PredictedOutcome:
+    """Predict the outcome if the node's task stops. If it leads, assume the worst election
+    result."""
+    after_loss = _simulate_task_loss(observation, node)
+    scenarios = (
+        list(_simulate_elections(after_loss, observation, objective)) if leads else [after_loss]
+    )
+    best_to_worst = list(PredictedOutcome)
+    return max(
+        (_predict_with_replacement(scenario, node, objective) for scenario in scenarios),
+        key=best_to_worst.index,
+    )
+
+
+def _predict_with_replacement(
+    observation: ClusterObservation, lost_node: Node, objective: Objective
+) -> PredictedOutcome:
+    """Predict the outcome for an observation in which the task of ``lost_node`` has stopped.
+
+    If the handover would wait, simulate the replacement task from ECS, under a placeholder address
+    that ends in ``+``. The outcome is ``WAITS`` if that task lets the handover continue.
+    """
+    if objective.plan(observation).decision is PlanDecision.WAIT or lacks_tasks(
+        observation, objective
+    ):
+        replacement = Node(
+            f"{lost_node.address}+",
+            lost_node.colour,
+            RaftRole.NON_MEMBER,
+            f"{lost_node.task}+",
+            ready=True,
+        )
+        with_replacement = replace(observation, nodes=(*observation.nodes, replacement))
+        if _can_proceed(objective.plan(with_replacement)):
             return PredictedOutcome.WAITS
-        return outlook(replaced, objective)
-    return outlook(seen, objective)
+        return outlook(with_replacement, objective)
+    return outlook(observation, objective)
 
 
-def _outlook_back(seen: ClusterObservation, objective: Objective) -> PredictedOutcome:
-    """Predict whether the votes of a blocked handover can go back to blue, if need be by the last
-    resort."""
+def _predict_reversal(observation: ClusterObservation, objective: Objective) -> PredictedOutcome:
+    """Predict whether a blocked handover can move the votes back to blue, or is stuck.
+
+    Try the normal policy, then the relaxed *last resort* policy for a reverse handover that has
+    been stuck too long. If the goal is already blue, success counts as ``GOES_ON``.
+    """
     reverse = objective.back()
-    goal = objective.voters(seen)
-    fallback = fallback_goal(derive_facts(seen, objective.dialect, objective.policy), goal)
+    goal = objective.voters(observation)
+    fallback = fallback_goal(derive_facts(observation, objective.dialect, objective.policy), goal)
     if fallback == goal and objective.goal is not Colour.BLUE:
         return PredictedOutcome.STUCK
-    if last_removal_impossible(seen, reverse.voters(seen)):
+    if last_removal_impossible(observation, reverse.voters(observation)):
         return PredictedOutcome.STUCK
-    least = reverse.policy.minimum_voters
-    complaints = health_of(seen, reverse.policy).complaints
-    unreachable = any(node.task and node.address in complaints for node in seen.voters)
+    min_voters = reverse.policy.minimum_voters
+    unhealthy_voters = health_of(observation, reverse.policy).complaints
+    unreachable = any(node.task and node.address in unhealthy_voters for node in observation.voters)
     last_resort = replace(
-        reverse, policy=last_resort_policy(reverse.policy, unreachable=unreachable), least=least
+        reverse,
+        policy=last_resort_policy(reverse.policy, unreachable=unreachable),
+        least=min_voters,
     )
-    if any(_goes_on(way.plan(seen)) for way in (reverse, last_resort)):
+    if any(_can_proceed(attempt.plan(observation)) for attempt in (reverse, last_resort)):
         return (
             PredictedOutcome.GOES_ON
             if objective.goal is Colour.BLUE
@@ -265,92 +310,109 @@ def _outlook_back(seen: ClusterObservation, objective: Objective) -> PredictedOu
     return PredictedOutcome.STUCK
 
 
-def _goes_on(found: Plan) -> bool:
-    return found.decision in (PlanDecision.STEP, PlanDecision.DONE) or found.baking
+def _can_proceed(next_plan: Plan) -> bool:
+    return next_plan.decision in (PlanDecision.STEP, PlanDecision.DONE) or next_plan.baking
 
 
-def _elections(
-    after: ClusterObservation, before: ClusterObservation, objective: Objective
+def _simulate_elections(
+    after_loss: ClusterObservation, before_loss: ClusterObservation, objective: Objective
 ) -> Iterator[ClusterObservation]:
-    """What would be observed after an election, for each kind of node that may win it.
+    """Yield the observation after each possible election that follows the loss of the leader.
 
-    The nodes that were healthy stay healthy, even if the winner's log is shorter: the others adopt
-    it.
+    One winner is simulated for each combination of colour and capabilities. Healthy nodes stay
+    healthy even if the winner's log is shorter, because they adopt that log.
     """
-    health = health_of(before, objective.policy)
+    health = health_of(before_loss, objective.policy)
     healthy = {node.address for node in health.healthy}
-    kinds = set()
+    simulated_kinds = set()
     for node in health.healthy:
-        winner = after.node(node.address)
+        winner = after_loss.node(node.address)
         if winner is None or winner.report is None:
             continue
         kind = (winner.colour, winner.report.capabilities)
-        if kind not in kinds:
-            kinds.add(kind)
-            logs = dict.fromkeys(healthy, winner.report.last_index)
+        if kind not in simulated_kinds:
+            simulated_kinds.add(kind)
+            last_indexes = dict.fromkeys(healthy, winner.report.last_index)
             yield replace(
-                after,
-                nodes=tuple(_after_election(n, winner, health.term, logs) for n in after.nodes),
+                after_loss,
+                nodes=tuple(
+                    _follow_new_leader(member, winner, health.term, last_indexes)
+                    for member in after_loss.nodes
+                ),
             )
 
 
-def _after_election(node: Node, winner: Node, term: int | None, logs: Mapping[str, int]) -> Node:
-    """The node in the next term. ``logs``: the last index of the nodes that adopt the winner's
-    log."""
+def _follow_new_leader(
+    node: Node, winner: Node, term: int | None, last_indexes: Mapping[str, int]
+) -> Node:
+    """Return the node following ``winner`` in the next term, or unchanged if it isn't in ``term``.
+
+    ``last_indexes`` holds the new last log index of each address that adopts the winner's log.
+    """
     report = node.report
     if report is None or term is None or report.term != term:
         return node
-    last = logs.get(node.address, report.last_index)
+    last_index = last_indexes.get(node.address, report.last_index)
     return replace(
-        node, report=replace(report, term=term + 1, leader=winner.raft_id, last_index=last)
+        node, report=replace(report, term=term + 1, leader=winner.raft_id, last_index=last_index)
     )
 
 
-def _without(seen: ClusterObservation, gone: Node) -> ClusterObservation:
-    """The observation after the node's task has stopped. A member stays in the list."""
-    dead = replace(gone, colour=Colour.NONE, task=None, ready=False, locked_until=None, report=None)
-    nodes = tuple(dead if node is gone else node for node in seen.nodes)
+def _simulate_task_loss(observation: ClusterObservation, lost_node: Node) -> ClusterObservation:
+    """Return the observation after the node's task has stopped. Only a member stays in the node
+    list."""
+    dead = replace(
+        lost_node, colour=Colour.NONE, task=None, ready=False, locked_until=None, report=None
+    )
+    nodes = tuple(dead if node is lost_node else node for node in observation.nodes)
     return replace(
-        seen, nodes=tuple(n for n in nodes if n is not dead or n.role is not RaftRole.NON_MEMBER)
+        observation,
+        nodes=tuple(
+            node for node in nodes if node is not dead or node.role is not RaftRole.NON_MEMBER
+        ),
     )
 
 
-def _with_locks(
-    seen: ClusterObservation, tasks: Sequence[str], until: float | None
+def _simulate_locks(
+    observation: ClusterObservation, tasks: Sequence[str], until: float | None
 ) -> ClusterObservation:
-    """The observation with these tasks locked until the given time; ``None``: unlocked."""
+    """Return the observation with ``tasks`` locked until ``until``, or unlocked if that is
+    ``None``."""
     nodes = (
-        replace(node, locked_until=until) if node.task in tasks else node for node in seen.nodes
+        replace(node, locked_until=until) if node.task in tasks else node
+        for node in observation.nodes
     )
-    return replace(seen, nodes=tuple(nodes))
+    return replace(observation, nodes=tuple(nodes))
 
 
-def _standing(address: str, row: PathRow) -> RaftRole:
+def _get_role(address: str, row: PathRow) -> RaftRole:
     if address in row.voters:
         return RaftRole.VOTER
     return RaftRole.LEARNER if address in row.learners else RaftRole.NON_MEMBER
 
 
-def _raft_id(node: Node) -> str:
+def _get_raft_id(node: Node) -> str:
     """Return the node's Raft id, or a placeholder while it is not a member."""
     return node.raft_id or f"?{node.address}"
 
 
-def _healthy_report(node: Node, pattern: MemberStatus, *, limited: bool) -> MemberStatus:
-    """Build a healthy member's report. ``pattern``: what all their reports share."""
+def _build_healthy_report(node: Node, template: MemberStatus, *, limited: bool) -> MemberStatus:
+    """Build a healthy member's status report from ``template``, which holds the shared values."""
     capabilities = NodeCapabilities.LIMITED if limited else NodeCapabilities.FULL
-    return replace(pattern, raft_id=_raft_id(node), capabilities=capabilities)
+    return replace(template, raft_id=_get_raft_id(node), capabilities=capabilities)
 
 
-def _unhealthy_report(node: Node, pattern: MemberStatus) -> MemberStatus | None:
-    """Build an unhealthy member's report: the same as now, except for the leader."""
-    if node.report is None or node.report.term != pattern.term:
+def _build_unhealthy_report(node: Node, template: MemberStatus) -> MemberStatus | None:
+    """Return an unhealthy member's current status report, so that it stays unhealthy. If it follows
+    a leader in the current term, substitute the simulated leader from ``template``."""
+    if node.report is None or node.report.term != template.term:
         return node.report
-    return replace(node.report, leader=pattern.leader if node.report.leader else None)
+    return replace(node.report, leader=template.leader if node.report.leader else None)
 
 
-def _what_a_plan_sees(node: Node, at: float) -> object:
-    """Return the node's properties that the planner reads, except its address."""
+def _build_planner_key(node: Node, at: float) -> object:
+    """Build a cache key from every property of the node that the planner reads, except its
+    address."""
     report = node.report
     return (
         node.colour,
@@ -375,9 +437,9 @@ COMMIT, NEW_IMAGE, SCALES = (
 class Change:
     """One action of a deployment.
 
-    ``does``: its description.
-    ``calls``: IAM actions, and ``raft:admit`` and the like for calls to the nodes.
-    ``only_if``: its condition; empty: always.
+    ``does``: a description of the action.
+    ``calls``: the IAM actions, and names such as ``raft:admit`` for calls to the nodes.
+    ``only_if``: the condition for the action, or empty if it always happens.
     """
 
     does: str
@@ -386,7 +448,7 @@ class Change:
 
 
 class EngineCalls(Protocol):
-    """The properties of an engine on which ``changes`` depends; see ``engines.blue_green``."""
+    """The engine properties that ``list_deployment_changes`` needs; see ``engines.blue_green``."""
 
     title: str
     start_calls: tuple[str, ...]
@@ -406,16 +468,16 @@ _SCALING = Change(
     ),
     SCALES,
 )
-_ASK = Change("invokes your Lambda checks", ("lambda:InvokeFunction",))
+_INVOKE_CHECKS = Change("invokes your Lambda checks", ("lambda:InvokeFunction",))
 _RUN_COMMANDS = Change(
     "runs your pre-deploy commands", ("ecs:RegisterTaskDefinition", "ecs:RunTask")
 )
 _LOCKS = Change(
     "locks and unlocks tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
 )
-_END = Change("stops the old leader's task", ("ecs:StopTask",))
-_WAKE = ("sqs:ReceiveMessage", "states:SendTaskSuccess")
-_TELL = Change(
+_STOP_LEADER = Change("stops the old leader's task", ("ecs:StopTask",))
+_WAKE_CALLS = ("sqs:ReceiveMessage", "states:SendTaskSuccess")
+_LOG_AND_NOTIFY = Change(
     "writes logs and sends notifications",
     ("logs:CreateLogStream", "logs:PutLogEvents", "sns:Publish"),
 )
@@ -430,14 +492,13 @@ def changes(
     asks: bool,
     runs_commands: bool = False,
 ) -> tuple[Change, ...]:
-    """List every mutating call of a successful deployment whose votes take this path. Tests compare
-    the list with a rehearsal's calls, with both engines.
+    """List every mutating call of a successful deployment whose handover follows ``path``.
 
-    The flags say whether the service has a build project, saves snapshots, has checks that are
-    functions, and has pre-deploy commands.
+    ``runs_commands`` means that the service has pre-deploy commands. Tests compare the list with a
+    rehearsal's calls, for both blue/green engines.
     """
-    kinds = dict.fromkeys(row.step.kind for row in path if row.step)
-    raft = (f"raft:{kind}" for kind in kinds if kind not in OF_ECS)
+    step_kinds = dict.fromkeys(row.step.kind for row in path if row.step)
+    raft_calls = (f"raft:{kind}" for kind in step_kinds if kind not in OF_ECS)
     return (
         _CLAIM,
         *[_BUILD] * builds,
@@ -448,15 +509,15 @@ def changes(
         Change(
             f"uses {engine.title} to start green, shift traffic and stop blue", engine.start_calls
         ),
-        *[_ASK] * asks,
+        *[_INVOKE_CHECKS] * asks,
         _LOCKS,
-        Change("moves the votes", ("states:StartExecution", *raft)),
-        *[_END] * (StepKind.END in kinds),
+        Change("moves the votes", ("states:StartExecution", *raft_calls)),
+        *[_STOP_LEADER] * (StepKind.END in step_kinds),
         Change(
             "resumes the execution when an event arrives",
-            (*["lambda:InvokeFunction"] * engine.has_async_hooks, *_WAKE),
+            (*["lambda:InvokeFunction"] * engine.has_async_hooks, *_WAKE_CALLS),
         ),
-        _TELL,
+        _LOG_AND_NOTIFY,
     )
 
 
@@ -469,9 +530,9 @@ class NodeTurn:
     service: str
     """The ECS service of its task."""
     restarts: bool
-    """Whether its task stops while it is a member, before its successor has its vote."""
+    """Whether its task stops while it's still a member, before the replacement becomes a voter."""
     leads: bool
-    """Whether it still leads then, so that an election follows."""
+    """Whether it's still the leader when its task stops, which causes an election."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -492,7 +553,8 @@ class PlanPreview:
     forecast: tuple[TaskLosses, ...]
     """For each row of the path, the effect of losing each task. Empty for a rolling deployment."""
     ending: Verdict | None
-    """Whether the other colour may stop after the last step; ``None``: no path reaches the goal."""
+    """Whether the other colour may stop after the last step. ``None`` if no path reaches the
+    goal."""
     observation: ClusterObservation
     """The observation that the preview is based on, including the assumed tasks."""
     dialect: Capabilities
@@ -516,65 +578,81 @@ class PlanPreview:
     """The nodes that a rolling deployment replaces, in their order. There, blue tasks are outdated,
     and green ones are current."""
     bake_seconds: int = 0
-    """For how long its first new node votes before the next one begins."""
+    """How long the first new node must stay healthy before the next node is replaced."""
     due: tuple[DueNode, ...] = ()
-    """Why each node is due, and the rule that holds it now."""
+    """Why each node must be replaced, and the rule that currently blocks it."""
     minutes: int = 0
-    """About how long the next rolling deployment takes; 0: there is no estimate."""
+    """The estimated duration of the next rolling deployment, or 0 if there is no estimate."""
 
 
 def preview_handover(
     observation: ClusterObservation, colour: Colour, dialect: Capabilities, policy: Policy
 ) -> PlanPreview:
-    """Plan the handover to ``colour``. Pure; never raises for what is observed."""
-    seen, imagined = imagine_green(observation, colour)
+    """Plan the handover to ``colour``, and predict the effect of a failure at each step.
+
+    This is a pure function, and no observed state makes it raise.
+    """
+    cluster, assumed = imagine_green(observation, colour)
     objective = Objective(colour, dialect, policy)
-    found = plan(seen, goal_for(seen, colour), dialect, policy)
-    if found.decision is PlanDecision.STEP and not found.path:
-        found = replace(found, path=_from_now(objective.plan(seen).path, seen))
-    rows = found.path
-    arrives = len(rows) > 1 or found.decision is PlanDecision.DONE
-    other = Colour.BLUE if colour is Colour.GREEN else Colour.GREEN
+    next_plan = plan(cluster, goal_for(cluster, colour), dialect, policy)
+    if next_plan.decision is PlanDecision.STEP and not next_plan.path:
+        next_plan = replace(
+            next_plan, path=_restore_current_locks(objective.plan(cluster).path, cluster)
+        )
+    rows = next_plan.path
+    reaches_goal = len(rows) > 1 or next_plan.decision is PlanDecision.DONE
+    other_colour = Colour.BLUE if colour is Colour.GREEN else Colour.GREEN
     return PlanPreview(
         goal=colour,
-        safe=is_safe(found, seen, objective),
-        imagined=imagined,
-        plan=found,
-        outlook=outlook(seen, objective),
-        forecast=forecast(seen, rows, objective),
-        ending=termination_guard(reached(seen, caught_up(rows[-1]), objective), other, policy)
-        if arrives
+        safe=is_safe(next_plan, cluster, objective),
+        imagined=assumed,
+        plan=next_plan,
+        outlook=outlook(cluster, objective),
+        forecast=forecast(cluster, rows, objective),
+        ending=termination_guard(
+            reached(cluster, caught_up(rows[-1]), objective), other_colour, policy
+        )
+        if reaches_goal
         else None,
-        observation=seen,
+        observation=cluster,
         dialect=dialect,
         policy=policy,
     )
 
 
-def _from_now(path: tuple[PathRow, ...], seen: ClusterObservation) -> tuple[PathRow, ...]:
-    """Put the current locks into the first row of a path that was planned with more locks."""
-    held = tuple(sorted(node.address for node in locked(seen)))
-    return tuple(replace(row, locked=held) if row.step is None else row for row in path)
+def _restore_current_locks(
+    path: tuple[PathRow, ...], observation: ClusterObservation
+) -> tuple[PathRow, ...]:
+    """Show the real locks in the first row of a path that was planned with simulated locks."""
+    locked_addresses = tuple(sorted(node.address for node in locked(observation)))
+    return tuple(replace(row, locked=locked_addresses) if row.step is None else row for row in path)
 
 
 def imagine_green(
     observation: ClusterObservation, goal: Colour
 ) -> tuple[ClusterObservation, tuple[str, ...]]:
-    """Return the observation with the desired number of ready green tasks, and their addresses, if
-    green should vote but has no task yet."""
+    """Add the desired number of ready placeholder tasks if green should vote but has no tasks yet.
+
+    Returns the observation and the addresses that were added.
+    """
     if goal is not Colour.GREEN or any(node.colour is Colour.GREEN for node in observation.nodes):
         return observation, ()
-    names = tuple(f"green-{at}" for at in range(1, observation.desired + 1))
-    new = tuple(Node(name, Colour.GREEN, RaftRole.NON_MEMBER, name, ready=True) for name in names)
-    return replace(observation, nodes=(*observation.nodes, *new)), names
+    names = tuple(f"green-{number}" for number in range(1, observation.desired + 1))
+    green_nodes = tuple(
+        Node(name, Colour.GREEN, RaftRole.NON_MEMBER, name, ready=True) for name in names
+    )
+    return replace(observation, nodes=(*observation.nodes, *green_nodes)), names
 
 
-def is_safe(found: Plan, seen: ClusterObservation, objective: Objective) -> bool:
-    """Whether there is a step to do, nothing left to do, or a wait that ends by itself: on a path
-    that is known, or for tasks that ECS starts."""
-    if found.decision is not PlanDecision.WAIT:
-        return found.decision is not PlanDecision.BLOCKED
-    if found.path and found.path[0].tolerance < 0:
+def is_safe(next_plan: Plan, observation: ClusterObservation, objective: Objective) -> bool:
+    """Whether the plan has a step to take, is complete, or has a wait that will end without help.
+
+    A wait qualifies if the quorum is intact, and either the remaining steps are known or ECS is
+    still starting the tasks that should vote.
+    """
+    if next_plan.decision is not PlanDecision.WAIT:
+        return next_plan.decision is not PlanDecision.BLOCKED
+    if next_plan.path and next_plan.path[0].tolerance < 0:
         return False
-    known = bool(found.path) or not objective.voters(seen).voters
-    return len(found.path) > 1 or (known and lacks_tasks(seen, objective))
+    can_wait_for_tasks = bool(next_plan.path) or not objective.voters(observation).voters
+    return len(next_plan.path) > 1 or (can_wait_for_tasks and lacks_tasks(observation, objective))

@@ -1,4 +1,7 @@
-"""The log and the summary of a GitHub job."""
+"""Writes a deployment's progress to a GitHub job's log, and formats the job summary.
+
+A *chapter* is a part of the deployment, such as ``Deployment: Install``.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +27,13 @@ class JobLog:
         self._chapter = ""
 
     def show(self, told: Iterable[TimelineEntry], chapter: str) -> None:
-        """Write the entries that are worth a line. Then open the group of the current
+        """Write the notable entries under their chapters, then open the group for the current
         ``chapter``."""
         for entry in worth_a_line(told):
-            self._open(entry.chapter)
+            self._open_group(entry.chapter)
             at = datetime.fromtimestamp(entry.at, UTC)
             self._write(f"{at:%H:%M:%S}  {job_line(line(entry))}")
-        self._open(chapter)
+        self._open_group(chapter)
 
     def say(self, text: str) -> None:
         """Write one line outside any group."""
@@ -58,7 +61,9 @@ class JobLog:
             self._write("::endgroup::")
         self._chapter = ""
 
-    def _open(self, chapter: str) -> None:
+    def _open_group(self, chapter: str) -> None:
+        """Switch to the log group for ``chapter``, or leave the open group if ``chapter`` is
+        empty."""
         if chapter == self._chapter:
             return
         self.close()
@@ -71,8 +76,8 @@ class JobLog:
 
 
 LONGEST = 1_000_000
-"""The most characters of a page. GitHub accepts 1 MiB for each step. A longer page is cut off."""
-_SIGNS = {
+"""A longer summary is truncated, because GitHub accepts 1 MiB for each step."""
+_RESULT_ICONS = {
     ExecutionResult.DEPLOYED: "✅",
     ExecutionResult.RUNNING: "⏳",
     ExecutionResult.ROLLED_BACK: "↩️",
@@ -83,87 +88,98 @@ _COLOURS = {
     ExecutionResult.RUNNING: "#0969da",
     ExecutionResult.SKIPPED: "#6e7781",
 }
-_LONGEST_EVIDENCE = 4000
+_MAX_EVIDENCE_CHARACTERS = 4000
 
 
-def as_markdown(record: Document, timeline: Timeline, console: str = "", footer: str = "") -> str:
-    """Render the job summary: the result, the hook results, the states and the timeline.
-    ``record``: see ``report/record.py``. ``console``: a link to the execution. ``footer``: the last
-    paragraph."""
-    ending = ExecutionResult(record["ending"])
+def as_markdown(
+    record: Document, timeline: Timeline, console_url: str = "", footer: str = ""
+) -> str:
+    """Format the job summary in Markdown: the result, the checks, the states and the timeline.
+
+    ``record`` is the execution's JSON summary from ``build_execution_record``.
+    """
+    result = ExecutionResult(record["ending"])
     parts = [
-        f"## {_SIGNS.get(ending, '❌')} {markdown(titled(record))}",
+        f"## {_RESULT_ICONS.get(result, '❌')} {markdown(titled(record))}",
         markdown(shown_cause(record, record["cause"])),
-        _facts(record, console),
-        _checks(record["checks"], view_of(record).check),
-        "### States\n\n" + picture(timeline.visits, _COLOURS.get(ending, "#cf222e")),
-        _timeline(worth_a_line(timeline.entries)),
+        _format_details_table(record, console_url),
+        _format_checks(record["checks"], view_of(record).check),
+        "### States\n\n" + picture(timeline.visits, _COLOURS.get(result, "#cf222e")),
+        _format_timeline(worth_a_line(timeline.entries)),
         footer,
     ]
     page = "\n\n".join(part for part in parts if part) + "\n"
     return page if len(page) <= LONGEST else page[:LONGEST] + "\n\n… truncated\n"
 
 
-def picture(visits: Sequence[Visit], colour: str) -> str:
-    """Draw the states and their transitions as a Mermaid diagram. ``colour``: of the last state."""
-    ways = Counter(pairwise(visit.state for visit in visits))
-    drawn = ["```mermaid", "flowchart TD"]
-    drawn += [f"    {state}([{state}])" for state in dict.fromkeys(one.state for one in visits)]
-    for (before, after), times in ways.items():
+def picture(visits: Sequence[Visit], last_state_colour: str) -> str:
+    """Draw the visited states as a Mermaid diagram, outlining those that had a failed attempt."""
+    transitions = Counter(pairwise(visit.state for visit in visits))
+    lines = ["```mermaid", "flowchart TD"]
+    lines += [f"    {state}([{state}])" for state in dict.fromkeys(visit.state for visit in visits)]
+    for (before, after), times in transitions.items():
         label = f"|{times} times| " if times > 1 else " "
-        drawn.append(f"    {before} -->{label}{after}")
+        lines.append(f"    {before} -->{label}{after}")
     if failed := {visit.state for visit in visits if visit.failures}:
-        drawn.append("    classDef failed stroke:#d29922,stroke-width:3px")
-        drawn.append(f"    class {','.join(sorted(failed))} failed")
+        lines.append("    classDef failed stroke:#d29922,stroke-width:3px")
+        lines.append(f"    class {','.join(sorted(failed))} failed")
     if visits:
-        drawn.append(f"    style {visits[-1].state} fill:{colour},color:#ffffff")
-    return "\n".join([*drawn, "```"])
+        lines.append(f"    style {visits[-1].state} fill:{last_state_colour},color:#ffffff")
+    return "\n".join([*lines, "```"])
 
 
-def _facts(record: Document, console: str) -> str:
+def _format_details_table(record: Document, console_url: str) -> str:
     name = markdown(record["execution"])
-    execution = f"[{name}]({console})" if console else name
+    execution = f"[{name}]({console_url})" if console_url else name
     rows = [f"| {name} | {markdown(text)} |" for name, text in facts(record).items()]
     return "\n".join(["| | |", "| --- | --- |", *rows, f"| execution | {execution} |"])
 
 
-def _checks(checks: Sequence[Document], kind: str) -> str:
+def _format_checks(checks: Sequence[Document], kind: str) -> str:
+    """Format a table of results followed by their evidence. ``kind`` is "hook" or "check"."""
     if not checks:
         return ""
     rows = []
     for check in checks:
         name, reason = markdown(check["name"]), markdown(check["reason"])
         rows.append(f"| {name} | {'pass' if check['passed'] else '**FAIL**'} | {reason} |")
-    told = [_evidence(check) for check in checks if check.get("evidence")]
-    head = [f"### {kind.title()}s", "", f"| {kind} | result | reason |", "| --- | --- | --- |"]
-    return "\n".join([*head, *rows, "", *told]).rstrip()
+    evidence_blocks = [_format_evidence(check) for check in checks if check.get("evidence")]
+    header = [f"### {kind.title()}s", "", f"| {kind} | result | reason |", "| --- | --- | --- |"]
+    return "\n".join([*header, *rows, "", *evidence_blocks]).rstrip()
 
 
-def _evidence(check: Document) -> str:
-    text = as_json(check["evidence"], indent=1)[:_LONGEST_EVIDENCE]
-    fenced = text.replace("```", "` ` `")
+def _format_evidence(check: Document) -> str:
+    """Format a check's evidence as a collapsible JSON block that its own text can't close."""
+    text = as_json(check["evidence"], indent=1)[:_MAX_EVIDENCE_CHARACTERS]
+    escaped = text.replace("```", "` ` `")
     return (
         "<details><summary>Evidence for "
-        f"{markdown(check['name'])}</summary>\n\n```json\n{fenced}\n```\n\n</details>"
+        f"{markdown(check['name'])}</summary>\n\n```json\n{escaped}\n```\n\n</details>"
     )
 
 
-def _timeline(told: Sequence[TimelineEntry]) -> str:
-    if not told:
+def _format_timeline(entries: Sequence[TimelineEntry]) -> str:
+    if not entries:
         return ""
-    head = f"| {_time(told[0]):%Y-%m-%d}, UTC | | | |"
-    rows = ["### Timeline", "", head, "| --- | --- | --- | --- |", *_rows(told)]
+    header = f"| {_get_utc_time(entries[0]):%Y-%m-%d}, UTC | | | |"
+    rows = [
+        "### Timeline",
+        "",
+        header,
+        "| --- | --- | --- | --- |",
+        *_format_timeline_rows(entries),
+    ]
     return "\n".join(rows)
 
 
-def _rows(told: Sequence[TimelineEntry]) -> Iterator[str]:
-    first = _time(told[0]).date()
-    for entry in told:
-        days = (_time(entry).date() - first).days
-        at = f"{_time(entry):%H:%M:%S}" + (f" +{days} d" if days else "")
+def _format_timeline_rows(entries: Sequence[TimelineEntry]) -> Iterator[str]:
+    first_date = _get_utc_time(entries[0]).date()
+    for entry in entries:
+        days = (_get_utc_time(entry).date() - first_date).days
+        timestamp = f"{_get_utc_time(entry):%H:%M:%S}" + (f" +{days} d" if days else "")
         cells = " | ".join(map(markdown, (entry.chapter, word(entry), entry.text)))
-        yield f"| {at} | {cells} |"
+        yield f"| {timestamp} | {cells} |"
 
 
-def _time(entry: TimelineEntry) -> datetime:
+def _get_utc_time(entry: TimelineEntry) -> datetime:
     return datetime.fromtimestamp(entry.at, UTC)

@@ -1,7 +1,11 @@
-"""Predicts the steps of a rolling deployment, and writes the page of ``quorumshift plan`` for it.
+"""Predicts the steps of a rolling deployment, and formats them for ``quorumshift plan``.
 
-The prediction asks ``next_move``, as the deployment does, and assumes that all goes well: ECS stops
-an outdated task as soon as it has no lock, and a new task is ready and catches up at once.
+The simulation calls the same planner as a real deployment, and assumes that all goes well: ECS
+stops an outdated task as soon as it's unlocked, and a new task is ready and caught up at once.
+
+Outdated tasks are coloured blue here, and current ones green. The *path* has one row for the
+present and one for each step. A *gate* is a rule that blocks all nodes, such as the bake.
+``managed`` means managed membership, and ``declared`` a declared server.
 """
 
 from __future__ import annotations
@@ -50,28 +54,34 @@ from quorumshift.report.plan import (
 from quorumshift.report.wrapping import wrap_with_prefix
 
 RELEASED = "the task is being replaced, or has only just become a voter"
-"""Why a healthy vote has no lock during a deployment."""
-_MOVES_A_NODE = 20
-"""More than a node needs. It ends a prediction that makes no progress."""
-_STARTS = "ECS starts a new task first."
-_LOSSES = "If a node fails at a given step: how many more can fail, and what the deployment does"
-_MEANINGS = MEANINGS | {
+"""Why a healthy voter has no lock during a deployment."""
+_MAX_MOVES_PER_NODE = 20
+"""More than any replacement needs. The limit ends a simulation that makes no progress."""
+_WAITING_FOR_TASK = "ECS starts a new task first."
+_LOSS_GRID_TITLE = (
+    "If a node fails at a given step: how many more can fail, and what the deployment does"
+)
+_ROLLING_LOSS_LEGEND = MEANINGS | {
     "wait": "waits up to deployment.node_minutes for ECS to replace the node",
     ".": "not a member at that step",
 }
 _COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 
 
-def outdating(services: Sequence[ServiceTasks], names: Collection[str]) -> list[ServiceTasks]:
-    """Return the services once those with these names have a new deployment."""
+def outdating(
+    services: Sequence[ServiceTasks], deployed_names: Collection[str]
+) -> list[ServiceTasks]:
+    """Return the services with every task of the named ones marked as outdated and replaceable."""
     return [
-        replace(one, outdated=one.tasks, may_retire=True) if one.name in names else one
-        for one in services
+        replace(service, outdated=service.tasks, may_retire=True)
+        if service.name in deployed_names
+        else service
+        for service in services
     ]
 
 
 def preview_nodes(
-    seen: ClusterObservation,
+    observation: ClusterObservation,
     services: Sequence[ServiceTasks],
     dialect: Capabilities,
     policy: Policy,
@@ -80,72 +90,86 @@ def preview_nodes(
     under_way: bool = False,
     bake_seconds: int = 0,
 ) -> PlanPreview:
-    """Plan the replacement of all outdated tasks. ``services`` must have every task of ``seen``.
-    ``under_way``: the current tasks are a deployment's, so one that is not up yet will be.
-    ``bake_seconds``: for how long the first new voter has still to prove itself."""
-    future = _Future(seen, services, dialect, policy, managed)
-    present = future.seen
-    first = next_move(future.facts, services, None, managed=managed)
-    stuck = future.run(under_way, bakes=bool(bake_seconds))
-    step = first.step
-    if stuck:
-        decision, reason, step = PlanDecision.BLOCKED, stuck, None
+    """Simulate the replacement of all outdated tasks, and return the result as a preview.
+
+    ``services`` must include every task in ``observation``. ``under_way`` means that a running
+    deployment started the current tasks, so any that aren't healthy yet are assumed to become so.
+    ``bake_seconds`` is the remaining bake time of the first new voter.
+    """
+    simulation = _Simulation(observation, services, dialect, policy, managed)
+    present = simulation.observation
+    first_move = next_move(simulation.facts, services, None, managed=managed)
+    blocked_reason = simulation.run(under_way, bakes=bool(bake_seconds))
+    step = first_move.step
+    if blocked_reason:
+        decision, reason, step = PlanDecision.BLOCKED, blocked_reason, None
     elif step:
-        decision, reason = PlanDecision.STEP, first.reason
-    elif len(future.path) > 1 or future.order:
-        decision, reason = PlanDecision.WAIT, first.reason if under_way else _STARTS
+        decision, reason = PlanDecision.STEP, first_move.reason
+    elif len(simulation.path) > 1 or simulation.order:
+        decision, reason = PlanDecision.WAIT, first_move.reason if under_way else _WAITING_FOR_TASK
     else:
         decision, reason = PlanDecision.DONE, "All voters are up to date."
-    path = () if seen.declared else tuple(future.path)  # each row claims a quorum
-    needs_green = not seen.declared and derive_facts(present, dialect, policy).needs_green
-    imagined = (replace(node, role=RaftRole.NON_MEMBER) for node in future.imagined)
-    everybody = [node.address for node in (*present.nodes, *future.imagined) if node.task]
+    path = () if observation.declared else tuple(simulation.path)  # quorum unknown if declared
+    needs_green = not observation.declared and derive_facts(present, dialect, policy).needs_green
+    assumed_nodes = (replace(node, role=RaftRole.NON_MEMBER) for node in simulation.assumed_nodes)
+    task_addresses = [
+        node.address for node in (*present.nodes, *simulation.assumed_nodes) if node.task
+    ]
     return PlanPreview(
         goal=Colour.GREEN,
-        safe=not stuck,
-        imagined=tuple(node.address for node in future.imagined),
+        safe=not blocked_reason,
+        imagined=tuple(node.address for node in simulation.assumed_nodes),
         plan=Plan(decision, step, reason, "", path, needs_green),
-        outlook=PredictedOutcome.WAITS if stuck else PredictedOutcome.GOES_ON,
-        forecast=tuple(_losses(row, everybody) for row in path),
+        outlook=PredictedOutcome.WAITS if blocked_reason else PredictedOutcome.GOES_ON,
+        forecast=tuple(_predict_losses(row, task_addresses) for row in path),
         ending=None,
-        observation=replace(present, nodes=(*present.nodes, *imagined)),
+        observation=replace(present, nodes=(*present.nodes, *assumed_nodes)),
         dialect=dialect,
         policy=policy,
-        order=tuple(future.order),
-        bake_seconds=bake_seconds if future.order else 0,
-        due=first.due,
+        order=tuple(simulation.order),
+        bake_seconds=bake_seconds if simulation.order else 0,
+        due=first_move.due,
     )
 
 
-def held_back(prospect: PlanPreview, document: Document) -> PlanPreview:
-    """Return the plan with the rule that holds all nodes now. Only the execution knows of a bake,
-    a snapshot, an approval or a freeze. ``document``: its data."""
+def held_back(preview: PlanPreview, document: Document) -> PlanPreview:
+    """Change a safe preview to "wait" if the execution's latest poll was blocked by a slow gate.
+
+    Only the execution's data (``document``) reveals a wait for a bake, a snapshot, an approval or a
+    freeze.
+    """
     poll = last_poll(document)
-    gates = [rule for rule, row in GATES.items() if row.is_slow]
-    if not prospect.safe or poll.get("rule") not in gates:
-        return prospect
-    waiting = replace(prospect.plan, decision=PlanDecision.WAIT, step=None, reason=ruled(poll))
-    due = tuple(replace(one, rule=Rule(poll["rule"])) for one in prospect.due)
-    return replace(prospect, plan=waiting, due=due)
+    slow_gates = [rule for rule, gate in GATES.items() if gate.is_slow]
+    if not preview.safe or poll.get("rule") not in slow_gates:
+        return preview
+    waiting = replace(preview.plan, decision=PlanDecision.WAIT, step=None, reason=ruled(poll))
+    due = tuple(replace(node, rule=Rule(poll["rule"])) for node in preview.due)
+    return replace(preview, plan=waiting, due=due)
 
 
-def _losses(row: PathRow, addresses: Sequence[str]) -> TaskLosses:
-    """No node begins while a member is missing, so the loss of any member is waited out."""
+def _predict_losses(row: PathRow, addresses: Sequence[str]) -> TaskLosses:
+    """Predict the effect of losing each of ``addresses`` at one row of the path.
+
+    No replacement starts while a member is missing, so losing any member makes the deployment wait.
+    """
     roles = dict.fromkeys(row.voters, RaftRole.VOTER) | dict.fromkeys(
         row.learners, RaftRole.LEARNER
     )
-    found = []
+    losses = []
     for address in addresses:
-        left = row.without(frozenset({address}))
+        tolerance = row.without(frozenset({address}))
         outlook = PredictedOutcome.WAITS if address in roles else PredictedOutcome.GOES_ON
-        outlook = PredictedOutcome.QUORUM_LOST if left < 0 else outlook
+        outlook = PredictedOutcome.QUORUM_LOST if tolerance < 0 else outlook
         role = roles.get(address, RaftRole.NON_MEMBER)
-        found.append(TaskLoss(address, role, left, address == row.leader, outlook))
-    return tuple(found)
+        losses.append(TaskLoss(address, role, tolerance, address == row.leader, outlook))
+    return tuple(losses)
 
 
-class _Future:
-    """The cluster and its services, as the steps and ECS change them."""
+class _Simulation:
+    """A model of the cluster and its services, which the guard's steps and ECS's actions change.
+
+    ``run`` fills in ``path``, ``order`` (the replaced nodes) and ``assumed_nodes`` (new tasks).
+    """
 
     def __init__(
         self,
@@ -156,80 +180,99 @@ class _Future:
         managed: bool,
     ) -> None:
         self._dialect, self._policy, self._managed = dialect, policy, managed
-        self._services = {one.name: one for one in services}
-        outdated = {task for one in services for task in one.outdated}
+        self._services = {service.name: service for service in services}
+        outdated = {task for service in services for task in service.outdated}
         coloured = (
             replace(node, colour=Colour.BLUE if node.task in outdated else Colour.GREEN)
             if node.task
             else node
             for node in seen.nodes
         )
-        self.seen = replace(seen, nodes=tuple(coloured))
-        if seen.declared and self.facts.health.healthy:  # a task that is stopping will stop
-            self.seen = replace(self.seen, incomplete=())
+        self.observation = replace(seen, nodes=tuple(coloured))
+        # A stopping task leaves the observation incomplete. Assume that it finishes stopping.
+        if seen.declared and self.facts.health.healthy:
+            self.observation = replace(self.observation, incomplete=())
         self.path: list[PathRow] = []
         self.order: list[NodeTurn] = []
-        self.imagined: list[Node] = []
-        self._come: set[str] = set()
-        self._new = {
-            n.address
-            for one in services
-            for n in seen.nodes
-            if n.task in one.current and one.outdated
+        self.assumed_nodes: list[Node] = []
+        self._finished_starting: set[str] = set()
+        self._new_addresses = {
+            node.address
+            for service in services
+            for node in seen.nodes
+            if node.task in service.current and service.outdated
         }
         health = health_of(seen, policy)
         self._leader = health.leader.address if health.leader else ""
-        self._pattern = next((one.report for one in (health.leader, *health.healthy) if one), None)
+        self._report_template = next(
+            (node.report for node in (health.leader, *health.healthy) if node), None
+        )
         self._unhealthy = {node.address for node in seen.voters if node not in health.healthy}
 
     @property
     def facts(self) -> ClusterAnalysis:
-        return derive_facts(self.seen, self._dialect, self._policy)
+        return derive_facts(self.observation, self._dialect, self._policy)
 
     def run(self, under_way: bool, *, bakes: bool) -> str:
-        """Go to the end. Returns what would be awaited for ever, or empty."""
+        """Simulate until the deployment ends. Return why it would be blocked, or an empty string.
+
+        Each round applies the planner's step. Without a step, it ends the bake once all voters are
+        healthy (``move.whole``), lets a starting task become healthy, or lets ECS act.
+        """
         if self.facts.known:
             self._add_row(None)
-        for _ in range(_MOVES_A_NODE * (len(self.seen.nodes) + 1)):
-            facts, services = self.facts, list(self._services.values())
-            gate = self._bake(facts) if bakes else None
-            move = next_move(facts, services, gate, managed=self._managed)
-            if not facts.known:
-                return " ".join(facts.problems) or facts.health.why_leaderless
+        for _ in range(_MAX_MOVES_PER_NODE * (len(self.observation.nodes) + 1)):
+            analysis, services = self.facts, list(self._services.values())
+            gate = self._find_bake_gate(analysis) if bakes else None
+            move = next_move(analysis, services, gate, managed=self._managed)
+            if not analysis.known:
+                return " ".join(analysis.problems) or analysis.health.why_leaderless
             if move.step:
-                self._apply(move.step)
+                self._apply_step(move.step)
                 self._add_row(move.step)
             elif gate and move.whole:
                 bakes = False
-            elif not (under_way and self._come_up()) and not self._schedule():
-                done = move.whole and not any(one.outdated for one in services)
+            elif not (under_way and self._finish_one_startup()) and not self._simulate_ecs_action():
+                done = move.whole and not any(service.outdated for service in services)
                 return "" if done else move.reason
         return "The plan repeats the same steps without making progress."
 
-    def _bake(self, facts: ClusterAnalysis) -> Gate | None:
-        """The gate that holds once a new node votes."""
-        new = (node for node in facts.health.healthy if node.address in self._new)
-        if (first := next(new, None)) is None:
-            return None
-        return Gate(Rule.BAKING, "", first.address if may_lead_first(facts) else "")
+    def _find_bake_gate(self, analysis: ClusterAnalysis) -> Gate | None:
+        """Return the bake gate once a new node is a healthy voter, or ``None`` before that.
 
-    def _apply(self, step: Step) -> None:
+        The gate asks for that node to lead during the bake, if the server allows it.
+        """
+        new_voters = (
+            node for node in analysis.health.healthy if node.address in self._new_addresses
+        )
+        if (canary := next(new_voters, None)) is None:
+            return None
+        return Gate(Rule.BAKING, "", canary.address if may_lead_first(analysis) else "")
+
+    def _apply_step(self, step: Step) -> None:
+        """Apply a step to the nodes, and stop any task that it ends or frees for ECS to stop."""
         if step.kind is StepKind.TRANSFER:
             self._leader = step.address
-        for node in self.seen.nodes:
+        for node in self.observation.nodes:
             if node.task in step.tasks or node.address == step.address:
-                self._put(node, self._after(step.kind, node))
-        for node in self.seen.nodes:
+                self._put(node, self._apply_to_node(step.kind, node))
+        for node in self.observation.nodes:
             released = step.kind is StepKind.RELEASE and node.task in step.tasks
             ended = step.kind is StepKind.END and node.address == step.address
-            if ended or (released and self._may_stop(node)):
+            if ended or (released and self._can_ecs_stop(node)):
                 self._stop(node)
         self._refresh_reports()
 
-    def _after(self, kind: StepKind, node: Node) -> Node | None:
+    def _apply_to_node(self, kind: StepKind, node: Node) -> Node | None:
+        """Return the node after a step, or ``None`` if the step removes a member that has no task.
+
+        A release keeps any protection that someone else set (``foreign_until``).
+        """
         match kind:
             case StepKind.LOCK:
-                return replace(node, locked_until=self.seen.at + self._policy.lock_minutes * 60)
+                return replace(
+                    node, locked_until=self.observation.at + self._policy.lock_minutes * 60
+                )
             case StepKind.RELEASE:
                 return replace(node, locked_until=node.foreign_until)
             case StepKind.ADMIT:
@@ -240,205 +283,254 @@ class _Future:
             case StepKind.DRAIN:
                 return replace(node, report=node.report and replace(node.report, sole_copies=()))
             case StepKind.REMOVE:
-                left = replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None)
-                return left if node.task else None
+                non_member = replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None)
+                return non_member if node.task else None
         return node
 
-    def _schedule(self) -> bool:
-        """Do what ECS would do next: start a task, or else stop one. Returns whether it would."""
+    def _simulate_ecs_action(self) -> bool:
+        """Start a task if ECS would, or else stop an outdated one. Return whether either
+        happened."""
         for service in self._services.values():
-            room = service.surges or len(service.tasks) < service.desired
-            if room and len(service.tasks - service.outdated) < service.desired:
+            has_room = service.surges or len(service.tasks) < service.desired
+            if has_room and len(service.tasks - service.outdated) < service.desired:
                 self._start(service)
                 self._refresh_reports()
                 return True
-        for node in self.seen.nodes:
-            if self._may_stop(node):
+        for node in self.observation.nodes:
+            if self._can_ecs_stop(node):
                 self._stop(node)
                 self._refresh_reports()
                 return True
         return False
 
-    def _come_up(self) -> bool:
-        """Let a current task become ready and healthy. Returns whether one was not."""
-        for node in self.seen.nodes:
-            lags = node.role is RaftRole.LEARNER
-            absent = not self._managed and node.role is RaftRole.NON_MEMBER
-            down = not node.ready or node.address in self._unhealthy or lags or absent
-            if node.colour is Colour.GREEN and down and node.address not in self._come:
-                self._come.add(node.address)
+    def _finish_one_startup(self) -> bool:
+        """Make one current task that is still starting ready and healthy. Return whether there was
+        one."""
+        for node in self.observation.nodes:
+            is_catching_up = node.role is RaftRole.LEARNER
+            has_not_rejoined = not self._managed and node.role is RaftRole.NON_MEMBER
+            is_starting = (
+                not node.ready
+                or node.address in self._unhealthy
+                or is_catching_up
+                or has_not_rejoined
+            )
+            if (
+                node.colour is Colour.GREEN
+                and is_starting
+                and node.address not in self._finished_starting
+            ):
+                self._finished_starting.add(node.address)
                 self._unhealthy.discard(node.address)
                 self._put(node, None)
-                self._add(replace(node, ready=True))
+                self._add_node(replace(node, ready=True))
                 self._refresh_reports()
                 return True
         return False
 
-    def _may_stop(self, node: Node) -> bool:
-        at = self.seen.at
-        protected = is_locked(node, at) or has_external_protection(node, at)
+    def _can_ecs_stop(self, node: Node) -> bool:
+        now = self.observation.at
+        protected = is_locked(node, now) or has_external_protection(node, now)
         return node.task is not None and node.colour is Colour.BLUE and not protected
 
     def _start(self, service: ServiceTasks) -> None:
-        name = f"new-{len(self.imagined) + 1}"
+        """Add a ready placeholder task (``new-1``, ``new-2``, …) to the service."""
+        name = f"new-{len(self.assumed_nodes) + 1}"
         node = Node(name, Colour.GREEN, RaftRole.NON_MEMBER, name, ready=True)
-        self.imagined.append(node)
-        self._new.add(name)
+        self.assumed_nodes.append(node)
+        self._new_addresses.add(name)
         self._services[service.name] = replace(service, tasks=service.tasks | {name})
-        self._add(node)
+        self._add_node(node)
 
-    def _add(self, node: Node) -> None:
-        """With static membership a new task comes back as the member that lacks one."""
-        gone = next((one for one in self.seen.voters if not one.task), None)
-        if self.seen.declared:
+    def _add_node(self, node: Node) -> None:
+        """Add a node to the observation.
+
+        With static membership, it takes the place of a voter that has no task. A declared server's
+        node counts as a voter at once.
+        """
+        vacant_member = next((voter for voter in self.observation.voters if not voter.task), None)
+        if self.observation.declared:
             node = replace(node, role=RaftRole.VOTER, raft_id=node.address)
-        if gone and not self._managed and node.role is RaftRole.NON_MEMBER:
-            self._put(gone, replace(node, role=gone.role, raft_id=gone.raft_id))
+        if vacant_member and not self._managed and node.role is RaftRole.NON_MEMBER:
+            self._put(
+                vacant_member, replace(node, role=vacant_member.role, raft_id=vacant_member.raft_id)
+            )
         else:
-            self.seen = replace(self.seen, nodes=(*self.seen.nodes, node))
+            self.observation = replace(self.observation, nodes=(*self.observation.nodes, node))
 
     def _stop(self, node: Node) -> None:
-        service = next(one for one in self._services.values() if node.task in one.tasks)
+        """Stop a node's task, and record the node in the replacement order.
+
+        A member stays listed without a task, except for a declared server, which has no member
+        list. If the node was the leader, a healthy voter takes over, preferably a current one.
+        """
+        service = next(service for service in self._services.values() if node.task in service.tasks)
         self._services[service.name] = replace(
             service, tasks=service.tasks - {node.task}, outdated=service.outdated - {node.task}
         )
         is_member, leads = node.role is not RaftRole.NON_MEMBER, node.address == self._leader
         restarts = is_member and len(self._services[service.name].tasks) < service.desired
-        restarts = restarts if self.seen.declared else is_member
+        restarts = restarts if self.observation.declared else is_member
         self.order.append(NodeTurn(node.address, service.name, restarts, leads))
         self._unhealthy.add(node.address)
         dead = Node(node.address, Colour.NONE, node.role, raft_id=node.raft_id)
-        self._put(node, dead if is_member and not self.seen.declared else None)
+        self._put(node, dead if is_member and not self.observation.declared else None)
         if leads:
-            healthy = (one for one in self.seen.voters if one.address not in self._unhealthy)
-            winner = max(healthy, key=lambda one: one.colour is Colour.GREEN, default=node)
+            healthy = (
+                voter for voter in self.observation.voters if voter.address not in self._unhealthy
+            )
+            winner = max(healthy, key=lambda voter: voter.colour is Colour.GREEN, default=node)
             self._leader = winner.address
 
     def _put(self, old: Node, new: Node | None) -> None:
-        nodes = (new if node.address == old.address else node for node in self.seen.nodes)
-        self.seen = replace(self.seen, nodes=tuple(filter(None, nodes)))
+        """Replace ``old`` in the observation, or remove it if ``new`` is ``None``."""
+        nodes = (new if node.address == old.address else node for node in self.observation.nodes)
+        self.observation = replace(self.observation, nodes=tuple(filter(None, nodes)))
 
     def _refresh_reports(self) -> None:
-        """Every member that was not unhealthy has caught up, and follows the leader."""
-        leader, pattern = self.seen.node(self._leader), self._pattern
-        if pattern is None or not (leader or self.seen.declared):
+        """Update the status reports so that every healthy member is caught up and follows the
+        leader.
+
+        Each member keeps its own obstacles to leaving: ``sole_copies`` and ``cannot_leave``.
+        """
+        leader, template = self.observation.node(self._leader), self._report_template
+        if template is None or not (leader or self.observation.declared):
             return
 
-        def report(node: Node) -> MemberStatus | None:
+        def build_report(node: Node) -> MemberStatus | None:
             if node.raft_id is None or node.address in self._unhealthy:
                 return node.report and replace(node.report, leader=None, voters=None)
-            own = node.report.sole_copies if node.report else ()
+            sole_copies = node.report.sole_copies if node.report else ()
             leader_id = leader.raft_id if leader else None
-            follows = replace(pattern, leader=leader_id, voters=None, unhealthy_reason="")
-            goes_last = bool(node.report and node.report.cannot_leave)
+            healthy_report = replace(template, leader=leader_id, voters=None, unhealthy_reason="")
+            cannot_leave = bool(node.report and node.report.cannot_leave)
             return replace(
-                follows, raft_id=node.raft_id, sole_copies=own, needed="", cannot_leave=goes_last
+                healthy_report,
+                raft_id=node.raft_id,
+                sole_copies=sole_copies,
+                needed="",
+                cannot_leave=cannot_leave,
             )
 
-        nodes = (replace(node, report=report(node)) for node in self.seen.nodes)
-        self.seen = replace(self.seen, nodes=tuple(nodes))
+        nodes = (replace(node, report=build_report(node)) for node in self.observation.nodes)
+        self.observation = replace(self.observation, nodes=tuple(nodes))
 
     def _add_row(self, step: Step | None) -> None:
-        seen, voters = self.seen, self.seen.voters
+        """Append the simulated state after ``step`` to the path. Pass ``None`` for the initial
+        state."""
+        observation, voters = self.observation, self.observation.voters
         healthy = [node for node in voters if node.address not in self._unhealthy]
-        needed = quorum(len(voters))
+        quorum_size = quorum(len(voters))
 
         def addresses(nodes: Sequence[Node]) -> tuple[str, ...]:
             return tuple(sorted(node.address for node in nodes))
 
-        def stands_without(colour: Colour) -> bool:
-            return sum(node.colour is not colour for node in healthy) >= needed
+        def has_quorum_without(colour: Colour) -> bool:
+            return sum(node.colour is not colour for node in healthy) >= quorum_size
 
-        stood = not self.path or self.path[-1].quorum_without_green
+        had_quorum_without_green = not self.path or self.path[-1].quorum_without_green
         self.path.append(
             PathRow(
                 step=step,
                 voters=addresses(voters),
-                learners=addresses([n for n in seen.nodes if n.role is RaftRole.LEARNER]),
+                learners=addresses(
+                    [node for node in observation.nodes if node.role is RaftRole.LEARNER]
+                ),
                 leader=self._leader,
-                locked=addresses([n for n in seen.nodes if is_locked(n, seen.at)]),
-                unhealthy=addresses([n for n in voters if n not in healthy]),
+                locked=addresses(
+                    [node for node in observation.nodes if is_locked(node, observation.at)]
+                ),
+                unhealthy=addresses([node for node in voters if node not in healthy]),
                 blue=sum(node.colour is Colour.BLUE for node in voters),
                 green=sum(node.colour is Colour.GREEN for node in voters),
-                quorum=needed,
-                tolerance=len(healthy) - needed,
-                quorum_without_green=stands_without(Colour.GREEN),
-                quorum_without_blue=stands_without(Colour.BLUE),
-                point_of_no_return=bool(step) and stood and not stands_without(Colour.GREEN),
+                quorum=quorum_size,
+                tolerance=len(healthy) - quorum_size,
+                quorum_without_green=has_quorum_without(Colour.GREEN),
+                quorum_without_blue=has_quorum_without(Colour.BLUE),
+                point_of_no_return=bool(step)
+                and had_quorum_without_green
+                and not has_quorum_without(Colour.GREEN),
             )
         )
 
 
-def summary(prospect: PlanPreview) -> str:
-    """Say in which order the nodes are replaced, and how safe that is."""
-    if not prospect.safe or not prospect.order:
+def summary(preview: PlanPreview) -> str:
+    """Describe the replacement order and its risks. Empty if the plan is blocked or replaces
+    nothing."""
+    if not preview.safe or not preview.order:
         return ""
-    services = [turn.service for turn in prospect.order]
-    several = len({*services}) == len(services) > 1
-    ids = stable_names({node.address: node.task for node in prospect.observation.nodes}, {})
-    names = [turn.service if several else ids[turn.address] for turn in prospect.order]
-    if prospect.observation.declared:
+    services = [turn.service for turn in preview.order]
+    has_service_per_node = len({*services}) == len(services) > 1
+    task_names = stable_names({node.address: node.task for node in preview.observation.nodes}, {})
+    names = [
+        turn.service if has_service_per_node else task_names[turn.address] for turn in preview.order
+    ]
+    if preview.observation.declared:
         return f"{', then '.join(names)}; each node restarts only when all the others are ready"
-    lowest = min(row.tolerance for row in prospect.plan.path)
-    text = f"{', then '.join(names)}; minimum fault tolerance {lowest}"
-    if lowest < 1:
+    min_tolerance = min(row.tolerance for row in preview.plan.path)
+    text = f"{', then '.join(names)}; minimum fault tolerance {min_tolerance}"
+    if min_tolerance < 1:
         text += ", so one more failure at that point would lose the quorum"
-    if any(turn.leads for turn in prospect.order):
+    if any(turn.leads for turn in preview.order):
         text += "; leadership cannot be transferred, so writes pause for an election"
     return text
 
 
 def as_text(
-    prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: int, takes: str = ""
+    preview: PlanPreview, heading: str, rows: Sequence[NodeRow], width: int, duration_text: str = ""
 ) -> str:
-    """Render the page. ``about``: which deployment is planned. ``rows``: see :func:`rows_of`.
-    ``takes``: how long it takes."""
-    found = prospect.plan
+    """Format the output of ``quorumshift plan`` for a rolling deployment.
+
+    ``heading`` identifies the deployment, and ``rows`` comes from :func:`build_plan_node_rows`.
+    """
+    plan = preview.plan
     names = {row.address: row.name for row in as_shown(rows)}
-    nodes = NamedNodes(prospect.observation, names)
-    what = f"{step_text(found.step, nodes)}. " if found.step else ""
-    head = [
-        about,
-        f"{HEADS[found.decision]}: {what}{replace_addresses_with_names(found.sentence, names)}",
+    nodes = NamedNodes(preview.observation, names)
+    step_prefix = f"{step_text(plan.step, nodes)}. " if plan.step else ""
+    intro = [
+        heading,
+        f"{HEADS[plan.decision]}: {step_prefix}{replace_addresses_with_names(plan.sentence, names)}",
     ]
-    if not prospect.safe:
-        head.append("No more nodes will be unlocked until this is resolved.")
-    if prospect.irreversible:
-        head.append("This deployment cannot be rolled back once the last old voter is removed.")
-    restarted = [nodes[turn.address] for turn in prospect.order if turn.restarts]
-    facts = {
-        "order": summary(prospect),
-        "baking": f"the first new node must stay healthy for {prospect.bake_seconds} s before the "
+    if not preview.safe:
+        intro.append("No more nodes will be unlocked until this is resolved.")
+    if preview.irreversible:
+        intro.append("This deployment cannot be rolled back once the last old voter is removed.")
+    restarted = [nodes[turn.address] for turn in preview.order if turn.restarts]
+    details = {
+        "order": summary(preview),
+        "baking": f"the first new node must stay healthy for {preview.bake_seconds} s before the "
         "next is replaced"
-        if prospect.bake_seconds
+        if preview.bake_seconds
         else "",
-        "takes": takes,
+        "takes": duration_text,
         "waits": ", ".join(
-            f"{nodes[one.address]} ({one.rule})" for one in prospect.due if one.rule
+            f"{nodes[node.address]} ({node.rule})" for node in preview.due if node.rule
         ),
         "restart": f"{and_list(restarted)}: each is down while ECS replaces its task"
         if restarted
         else "",
-        "assumes": counted(len(prospect.imagined), "new task") if prospect.imagined else "",
+        "assumes": counted(len(preview.imagined), "new task") if preview.imagined else "",
     }
     parts = [
-        [line for text in head for line in wrap_with_prefix("", text, width)],
-        [line for name, text in facts.items() for line in labelled(name, text, width)],
+        [line for text in intro for line in wrap_with_prefix("", text, width)],
+        [line for name, text in details.items() for line in labelled(name, text, width)],
         [
             line
-            for problem, fix in prospect.observation.warnings.items()
+            for problem, fix in preview.observation.warnings.items()
             for line in labelled("warning", f"{problem}; {fix}", width)
         ],
-        node_table(rows, prospect.imagined, width),
+        node_table(rows, preview.imagined, width),
     ]
-    if len(found.path) > 1:
-        losses = grid(found.path, prospect.forecast, nodes, width, _LOSSES, _MEANINGS)
-        parts += [_table(found.path, nodes, width), losses]
+    if len(plan.path) > 1:
+        losses = grid(
+            plan.path, preview.forecast, nodes, width, _LOSS_GRID_TITLE, _ROLLING_LOSS_LEGEND
+        )
+        parts += [_format_steps_table(plan.path, nodes, width), losses]
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
 def guarded_text(bake_seconds: int, *, rolls_back: bool) -> str:
-    """Say what the guard does in a deployment, whatever the cluster."""
+    """Describe in general terms what the guard does during a deployment."""
     bake = (
         f" The first new node must stay healthy for {bake_seconds} s before the next is replaced."
     )
@@ -449,32 +541,39 @@ def guarded_text(bake_seconds: int, *, rolls_back: bool) -> str:
     )
 
 
-def uninstalled_page(found: Document, width: int) -> str:
-    """Render the page for services that have no guard yet."""
+def uninstalled_page(plan: Document, width: int) -> str:
+    """Format the plan for services that have no guard yet, comparing a deployment with and without
+    one."""
     rows = [
-        ("today", found["unguarded"]),
-        ("guarded", found["guarded"]),
-        ("takes", found["takes"]),
-        *(("first", f"{fix}.") for fix in found["fixes"]),
+        ("today", plan["unguarded"]),
+        ("guarded", plan["guarded"]),
+        ("takes", plan["takes"]),
+        *(("first", f"{fix}.") for fix in plan["fixes"]),
         ("next", "run `quorumshift install`"),
     ]
-    head = "No guard is installed. This is what the next deployment would do."
+    heading = "No guard is installed. This is what the next deployment would do."
     lines = (line for name, text in rows for line in labelled(name, text, width))
-    return "\n".join([*wrap_with_prefix("", head, width), "", *lines])
+    return "\n".join([*wrap_with_prefix("", heading, width), "", *lines])
 
 
-def rows_of(prospect: PlanPreview) -> tuple[NodeRow, ...]:
-    """Return the nodes of a plan, with those that it assumes."""
-    return node_rows(prospect.observation, prospect.policy, deploying=True, why_released=RELEASED)
+def rows_of(preview: PlanPreview) -> tuple[NodeRow, ...]:
+    """Build the node table's rows for a plan, including the tasks that it assumes ECS will
+    start."""
+    return node_rows(preview.observation, preview.policy, deploying=True, why_released=RELEASED)
 
 
-def _table(path: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
-    """A row for each step. The lists of members are left out as far as ``width`` requires."""
-    rows = [_COLUMNS, *(row_cells(at, row, nodes) for at, row in enumerate(path))]
-    for left_out in ((), ("learners",), ("learners", "voters")):
-        shown = [at for at, name in enumerate(_COLUMNS) if name not in left_out]
-        lines = columns([[row[at] for at in shown] for row in rows], 2)
+def _format_steps_table(path: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
+    """Format a row for each step, dropping the learners and then the voters column to fit
+    ``width``."""
+    rows = [_COLUMNS, *(row_cells(index, row, nodes) for index, row in enumerate(path))]
+    for omitted in ((), ("learners",), ("learners", "voters")):
+        column_indexes = [index for index, name in enumerate(_COLUMNS) if name not in omitted]
+        lines = columns([[row[index] for index in column_indexes] for row in rows], 2)
         if max(map(len, lines)) <= width:
             break
-    marks = [f"{mark} {says}" for mark, says in LEGEND.items() if any(mark in t for t in lines)]
-    return lines + ["   ".join(marks)] * bool(marks)
+    legend = [
+        f"{symbol} {meaning}"
+        for symbol, meaning in LEGEND.items()
+        if any(symbol in line for line in lines)
+    ]
+    return lines + ["   ".join(legend)] * bool(legend)

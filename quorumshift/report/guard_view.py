@@ -1,4 +1,9 @@
-"""What ``watch``, ``history``, ``report`` and the page say of a rolling deployment."""
+"""Adapts ``watch``, ``history``, ``report`` and the web page to rolling deployments.
+
+``document`` is the execution's JSON data, in which ``observation`` is the deployment's latest poll
+and ``rollback.poll`` is the rollback's. A deployment that ``restores`` is itself a return to the
+good version. The guard reuses the colours blue and green for old and new tasks.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +38,7 @@ from quorumshift.report.view import View
 from quorumshift.states import ROLLING_COMMENTS
 
 MARK = "nodeByNode"
-"""The key that its executions and their records have."""
+"""The JSON key that identifies the executions and records of rolling deployments."""
 
 
 class GuardView(View):
@@ -44,7 +49,11 @@ class GuardView(View):
     without_task = "missing"
 
     def sides(self) -> dict[str, str]:
-        """A rollback also replaces tasks, so it has words of its own."""
+        """Map each colour to the label for its tasks.
+
+        When a deployment is rolled back, the good version is blue. When the whole execution is a
+        restore, the good version is the one being deployed, so it's green.
+        """
         if get_mapping(get_mapping(self.document, "rollback"), "cluster"):
             return {"blue": "restored", "green": "to replace"}
         if get_mapping(self.document, "deployment").get("restores"):
@@ -52,74 +61,103 @@ class GuardView(View):
         return {"blue": "old", "green": "new"}
 
     def request(self) -> dict[str, Any]:
-        return {key: one for key, one in super().request().items() if key != "deploymentConfig"}
+        """Return the request's options without the traffic-shifting strategy, which doesn't
+        apply."""
+        return {key: value for key, value in super().request().items() if key != "deploymentConfig"}
 
     def traffic(self) -> Document:
+        """Return no traffic split, because a rolling deployment doesn't shift traffic."""
         return {}
 
     def _is_at(self, pause: ApprovalPoint) -> bool:
+        """Whether the deployment is waiting. Its approvals aren't tied to a stage, so any wait
+        counts."""
         return bool(waits_for(self.document))
 
     @cached_property
     def _labels(self) -> Document:
-        """Of the latest poll, and of those tasks that only the deployment's polls knew."""
+        """The nodes' display details (such as ``name`` and ``revision``), by address and by task
+        ARN.
+
+        The rollback's poll takes precedence, but tasks that only the deployment saw are kept.
+        """
         polls = (
             get_mapping(self.document, "observation"),
             get_mapping(get_mapping(self.document, "rollback"), "poll"),
         )
-        return {key: one for poll in polls for key, one in get_mapping(poll, "labels").items()}
+        return {key: label for poll in polls for key, label in get_mapping(poll, "labels").items()}
 
     def new_task(self, arn: str) -> str:
+        """Describe a new task by its node's name, or by its ID if the node has no other name."""
         label = get_mapping(self._labels, arn)
         if label.get("name", "") == label.get("task", ""):
             return f"{label.get('name') or arn_suffix(arn)}, a new task,"
         return f"a new task for {label['name']}"
 
     def named(self, text: str) -> str:
+        """Replace the node addresses in ``text`` with the nodes' names."""
         return replace_addresses_with_names(
-            text, {at: str(get_mapping(self._labels, at).get("name", at)) for at in self._labels}
+            text,
+            {
+                address: str(get_mapping(self._labels, address).get("name", address))
+                for address in self._labels
+            },
         )
 
     def first_verdict(self, verdict: Document) -> str:
-        """No poll has named the nodes yet."""
+        """Describe the cluster's health before the deployment, writing "one leader" in place of the
+        leader's address because no poll has named the nodes yet."""
         leader = str(get_mapping(verdict, "evidence").get("leader") or "")
         text = super().first_verdict(verdict).replace(f"(leader {leader},", "(one leader,")
         return replace_addresses_with_names(text, {leader: "one leader"})
 
     def failed_task(self, arn: str) -> dict[str, str]:
+        """Return a failed task's ``node`` and ``revision``, where they're known."""
         label = get_mapping(self._labels, arn)
-        known = {"node": label.get("name"), "revision": label.get("revision")}
-        return super().failed_task(arn) | {key: str(one) for key, one in known.items() if one}
+        details = {"node": label.get("name"), "revision": label.get("revision")}
+        return super().failed_task(arn) | {
+            key: str(value) for key, value in details.items() if value
+        }
 
     def label(self, address: str, number: str) -> dict[str, Any]:
-        """An earlier release has stored no labels."""
-        known = get_mapping(self._labels, address)
-        return {"name": address, "new": number.startswith("g"), **known}
+        """Return a node's stored label for the web page.
+
+        Earlier releases stored none, so the name defaults to the address, and a node counts as new
+        if it has a green short name such as ``g1``.
+        """
+        stored_label = get_mapping(self._labels, address)
+        return {"name": address, "new": number.startswith("g"), **stored_label}
 
     def expects(self, verdict: Document) -> bool:
-        return True  # it stops voters on purpose
+        """Treat every health verdict as normal, because the deployment stops voters on purpose."""
+        return True
 
     def undone_by(self, rollback: object) -> object:
+        """Hide the rollback's ID, because it isn't a deployment that the operator can look up."""
         return None
 
     def versions(self, state: DeployState) -> VersionNames:
         return version_names(state)
 
     def handovers_of(self) -> str:
+        """Return no ID, because a rolling deployment has no handover executions."""
         return ""
 
     def progress(self, execution: Execution, place: Position) -> dict[str, Any]:
-        return {MARK: _progress(execution, place)}
+        return {MARK: _summarize_progress(execution, place)}
 
     def page(self) -> dict[str, Any]:
+        """Tell the web page that this is a rolling deployment."""
         return {MARK: True}
 
     def button(self, does: str, pause: ApprovalPoint | None, *, approves: bool = False) -> str:
+        """Describe the live page's approve or reject button, or its stop button if ``pause`` is
+        ``None``."""
         if pause is None:
             return "Stop this deployment and roll it back, one node at a time."
-        then = self.messages.after_approval(pause)
+        next_action = self.messages.after_approval(pause)
         return (
-            f"Continue the deployment: {then}."
+            f"Continue the deployment: {next_action}."
             if approves
             else "Do not deploy this version to any more nodes."
         )
@@ -128,44 +166,53 @@ class GuardView(View):
         return ROLLING_COMMENTS.get(state) or super().comment(state)
 
     def approval_ends(self, asked_at: float) -> float:
-        """It waits until the deployment's deadline."""
+        """Return the deployment's own deadline in epoch seconds, since an approval can wait until
+        then."""
         began = get_mapping(get_mapping(self.document, "observation"), "memory").get(
             "began", asked_at
         )
         return float(began + get_mapping(self.document, "timing").get("deadlineSeconds", 0))
 
     def frame(self) -> dict[str, Any]:
-        """The bake, the verdict, the steps that are done, and where the deployment turned back."""
+        """Build the rolling deployment's keys for the web page's current frame.
+
+        They hold each colour's heading, whether a node is baking, the verdict on the new version,
+        the completed steps, and the step count at which any rollback began (``turns``).
+        """
         headings = {colour: word.capitalize() for colour, word in self.sides().items()}
-        meaning = get_mapping(get_mapping(self.document, "observation"), "meaning")
-        verdict = {"wait": "", "succeeded": "good"}.get(meaning.get("decision", "wait"))
-        found = {
+        assessment = get_mapping(get_mapping(self.document, "observation"), "meaning")
+        verdict = {"wait": "", "succeeded": "good"}.get(assessment.get("decision", "wait"))
+        extras = {
             "sides": headings,
             "bakes": last_poll(self.document).get("phase") == Phase.BAKING,
-            "verdict": str(meaning.get("error") or "bad") if verdict is None else verdict,
+            "verdict": str(assessment.get("error") or "bad") if verdict is None else verdict,
         }
-        if not (done := steps(self.document)):
-            return found
-        forward = sum(not step["back"] for step in done)
-        why = meaning.get("cause") or ""
-        return found | {
+        if not (completed := steps(self.document)):
+            return extras
+        forward_count = sum(not step["back"] for step in completed)
+        cause = assessment.get("cause") or ""
+        return extras | {
             "steps": [
                 {
                     "step": f"{step['kind']} {step.get('node') or step['address']}",
                     "why": step["reason"],
                 }
-                for step in done
+                for step in completed
             ],
-            "votes": {"done": len(done)},
-            "turns": [{"done": forward, "goal": "blue", "why": why}] * self._has_turned(),
+            "votes": {"done": len(completed)},
+            "turns": [{"done": forward_count, "goal": "blue", "why": cause}] * self._has_turned(),
         }
 
     def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
+        """Give the nodes short names that follow their tasks, since a task's colour can change."""
         return Nodes(seen, before, by_task=True)
 
     def observed_nodes(self) -> list[Document]:
-        """The guard marks a task green unless ECS wants to replace it. That includes the tasks of
-        services that haven't been updated yet, so show those as old."""
+        """Return the nodes as last observed, with the old version's tasks in blue.
+
+        The guard marks a task green unless ECS wants to replace it. That includes the tasks of
+        services that haven't been updated yet, so correct those, except during a rollback.
+        """
         nodes = super().observed_nodes()
         if self.sides()["green"] != self.new:
             return nodes
@@ -178,19 +225,26 @@ class GuardView(View):
         ]
 
     def old_tasks(self, first: ClusterObservation) -> set[str]:
-        """A tool updates one service after the other, and until its turn a task is not outdated,
-        so it is green. The locks have kept the first voters, so those have the old version."""
+        """Find the old version's tasks if only some of the services have been updated so far.
+
+        A tool may update one service at a time, and the other services' tasks look current (green)
+        until their turn. ECS can't have replaced the voters that are locked in the first
+        observation, so those run the old version.
+        """
         record = get_mapping(
             get_mapping(get_mapping(self.document, "deployment"), "cache"), "record"
         )
         if len(get_mapping(record, "targets")) >= len(get_mapping(record, "before")):
             return set()
-        return {one.task for one in first.voters if one.task and is_locked(one, first.at)}
+        return {voter.task for voter in first.voters if voter.task and is_locked(voter, first.at)}
 
     def coloured(self, seen: ClusterObservation, old: Collection[str]) -> ClusterObservation:
+        """Colour ``old_tasks`` blue for the web page, unless the rollback has started."""
         if self._has_turned():
             return seen
-        nodes = (replace(n, colour=Colour.BLUE) if n.task in old else n for n in seen.nodes)
+        nodes = (
+            replace(node, colour=Colour.BLUE) if node.task in old else node for node in seen.nodes
+        )
         return replace(seen, nodes=tuple(nodes))
 
     def _has_turned(self) -> bool:
@@ -204,37 +258,43 @@ def is_outage(document: Document) -> bool:
     return bool(poll.get("outage", get_mapping(poll, "memory").get("downSince")))
 
 
-def _progress(execution: Execution, place: Position) -> dict[str, Any]:
-    """How far a rolling deployment is."""
-    document = place.document
+def _summarize_progress(execution: Execution, position: Position) -> dict[str, Any]:
+    """Summarize a rolling deployment's progress for its JSON record. Each stage stands for one
+    node."""
+    document = position.document
     state, rollback = DeployState.read(document), get_mapping(document, "rollback")
-    statuses = [stage["status"] for stage in stages(document)]
-    waits = waits_for(document) or str(rollback.get("reason") or "")
-    ended = (rollout(document), get_mapping(rollback, "rollout"))
-    superseded = any(one.get("replacedBy") for one in ended)
+    node_statuses = [stage["status"] for stage in stages(document)]
+    wait_reason = waits_for(document) or str(rollback.get("reason") or "")
+    rollouts = (rollout(document), get_mapping(rollback, "rollout"))
+    superseded = any(engine_status.get("replacedBy") for engine_status in rollouts)
     poll = last_poll(document) if execution.running else {}
     return {
         "services": list(state.deployment.services),
-        "nodes": len(statuses),
-        "replaced": statuses.count("done"),
-        "waitsFor": waits if execution.running else "",
+        "nodes": len(node_statuses),
+        "replaced": node_statuses.count("done"),
+        "waitsFor": wait_reason if execution.running else "",
         "restores": state.restores,
         "adoptsLeftovers": state.deployment.adopts_leftovers,
         "superseded": superseded,
         "held": state.outcome.held,
-        "phase": _phase(ending(execution.status, place), document, superseded=superseded),
+        "phase": _choose_phase(ending(execution.status, position), document, superseded=superseded),
         "rule": poll.get("rule"),
         "due": poll.get("due") or [],
         "unblock": poll.get("unblock", ""),
     }
 
 
-def _phase(result: ExecutionResult, document: Document, *, superseded: bool) -> str:
+def _choose_phase(result: ExecutionResult, document: Document, *, superseded: bool) -> str:
+    """Choose the phase to report for a running or finished execution. A successful restore counts
+    as rolled back."""
     if get_mapping(document, "outcome").get("held"):
         return Phase.HELD.value
     if result is ExecutionResult.RUNNING:
         return phase(document)
-    back = Phase.SUPERSEDED if superseded else Phase.ROLLED_BACK
-    went = Phase.ROLLED_BACK if DeployState.read(document).restores else Phase.DEPLOYED
-    ends = {ExecutionResult.DEPLOYED: went, ExecutionResult.ROLLED_BACK: back}
-    return ends.get(result, Phase.ENDED).value
+    after_rollback = Phase.SUPERSEDED if superseded else Phase.ROLLED_BACK
+    after_success = Phase.ROLLED_BACK if DeployState.read(document).restores else Phase.DEPLOYED
+    final_phases = {
+        ExecutionResult.DEPLOYED: after_success,
+        ExecutionResult.ROLLED_BACK: after_rollback,
+    }
+    return final_phases.get(result, Phase.ENDED).value

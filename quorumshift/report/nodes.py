@@ -1,8 +1,8 @@
-"""The nodes of a service: their short names, and their table.
+"""Gives nodes their short names, and formats the node table.
 
-The nodes of each colour are numbered (b1, g1, x1), and keep their numbers within one report. With
-rolling deployments the commands name a node after its service or its task instead, so that no name
-passes to another node between two commands.
+Nodes are numbered by colour (b1 is blue, g1 is green, and x1 is neither), and keep their numbers
+within one report. Rolling deployments name a node after its service or task instead. Such a *stable
+name* never passes to another node between two commands.
 """
 
 from __future__ import annotations
@@ -25,34 +25,43 @@ _LETTERS = {Colour.BLUE: "b", Colour.GREEN: "g", Colour.NONE: "x"}
 
 
 class Nodes:
-    """The nodes of one observation, numbered within each colour in the order of addresses.
+    """Maps addresses to short names, numbered within each colour in address order.
 
-    ``before``: the names of an earlier observation. They stay, and new nodes get the next numbers.
-    A node whose task has ended keeps its name too. ``by_task``: so does a task whose colour has
-    changed, as in a rolling rollback, and a later task at its address gets a number of its own.
+    Names from ``before``, an earlier observation, are kept even if the node's task has ended, and
+    new nodes get the next numbers. With ``by_task``, a task also keeps its name when its colour
+    changes, as in a rolling rollback, and a later task at the same address gets a new number.
     """
 
     def __init__(
         self, observation: ClusterObservation, before: Nodes | None = None, *, by_task: bool = False
     ) -> None:
         self._names: dict[str, str] = dict(before._names) if before else {}
-        self._by_task: dict[str, str] = dict(before._by_task) if before else {}
+        self._address_by_task: dict[str, str] = dict(before._address_by_task) if before else {}
         for colour, letter in _LETTERS.items():
-            known = self._by_task if by_task else {}
-            some = [
-                n.address for n in observation.nodes if n.colour is colour and n.task not in known
+            named_tasks = self._address_by_task if by_task else {}
+            addresses = [
+                node.address
+                for node in observation.nodes
+                if node.colour is colour and node.task not in named_tasks
             ]
-            reused = set() if colour is Colour.NONE else set(known.values())
-            new = [at for at in some if at in reused or not self._is_named(at, colour)]
+            used_addresses = set() if colour is Colour.NONE else set(named_tasks.values())
+            unnamed = [
+                at for at in addresses if at in used_addresses or not self._is_named(at, colour)
+            ]
             numbers = (int(name[1:]) for name in self._names.values() if name.startswith(letter))
-            taken = max(numbers, default=0)
-            for at, address in enumerate(sorted(new, key=_natural), taken + 1):
+            last_number = max(numbers, default=0)
+            for at, address in enumerate(sorted(unnamed, key=_natural_sort_key), last_number + 1):
                 self._names[address] = f"{letter}{at}"
-        self.order = sorted(self._names, key=lambda address: _natural(self._names[address]))
-        self._by_task |= {node.task: node.address for node in observation.nodes if node.task}
+        self.order = sorted(
+            self._names, key=lambda address: _natural_sort_key(self._names[address])
+        )
+        self._address_by_task |= {
+            node.task: node.address for node in observation.nodes if node.task
+        }
 
     def _is_named(self, address: str, colour: Colour) -> bool:
-        """Whether the node's short name fits its colour. A new task may reuse an address."""
+        """Whether the address already has a name that fits ``colour``. A new task of another colour
+        may have reused the address, but a node that has lost its task keeps any name."""
         name = self._names.get(address, "")
         return bool(name) and (colour is Colour.NONE or name.startswith(_LETTERS[colour]))
 
@@ -61,41 +70,46 @@ class Nodes:
         return self._names[address]
 
     def name_or_address(self, address: str) -> str:
-        """Return the node's short name, if it was ever observed."""
+        """Return the node's short name, or its address if it was never observed."""
         return self._names.get(address, address)
 
     def find(self, text: str) -> str | None:
-        """The address of the node with this short name; ``None``: there is none."""
         return next((address for address, name in self._names.items() if name == text), None)
 
     def address(self, task: str) -> str:
-        """The address of the node of a task (its ARN)."""
-        return self._by_task[task]
+        return self._address_by_task[task]
 
-    def group(self, addresses: Collection[str], marks: dict[str, str]) -> str:
-        """The short names with their marks. Three or more neighbours with the same marks become a
-        range: ``b1*-b5* b6 g1``."""
-        chosen = [at for at in self.order if at in addresses]
+    def group(self, addresses: Collection[str], suffixes: dict[str, str]) -> str:
+        """List the nodes' short names, each followed by its entry in ``suffixes`` (keyed by
+        address).
+
+        Three or more consecutive names with the same suffix become a range: ``b1*-b5* b6 g1``.
+        """
+        ordered = [address for address in self.order if address in addresses]
         runs: list[list[str]] = []
-        for at in chosen:
-            if runs and self._follows(runs[-1][-1], at, marks):
-                runs[-1].append(at)
+        for address in ordered:
+            if runs and self._follows(runs[-1][-1], address, suffixes):
+                runs[-1].append(address)
             else:
-                runs.append([at])
-        return " ".join(text for run in runs for text in self._run(run, marks))
+                runs.append([address])
+        return " ".join(text for run in runs for text in self._run(run, suffixes))
 
-    def _run(self, run: list[str], marks: dict[str, str]) -> list[str]:
-        said = [self._names[at] + marks.get(at, "") for at in run]
-        return said if len(run) < 3 else [f"{said[0]}-{said[-1]}"]
+    def _run(self, run: list[str], suffixes: dict[str, str]) -> list[str]:
+        """Return the labels of consecutive nodes, collapsed to one range if there are three or
+        more."""
+        labels = [self._names[address] + suffixes.get(address, "") for address in run]
+        return labels if len(run) < 3 else [f"{labels[0]}-{labels[-1]}"]
 
     def _follows(self, one: str, other: str, marks: dict[str, str]) -> bool:
+        """Whether two nodes have consecutive names, such as ``b1`` and ``b2``, and the same
+        suffix."""
         first, second = self._names[one], self._names[other]
-        together = first[0] == second[0] and int(first[1:]) + 1 == int(second[1:])
-        return together and marks.get(one, "") == marks.get(other, "")
+        is_consecutive = first[0] == second[0] and int(first[1:]) + 1 == int(second[1:])
+        return is_consecutive and marks.get(one, "") == marks.get(other, "")
 
 
 class NamedNodes(Nodes):
-    """The nodes of one observation, named and ordered by ``names``: address → name."""
+    """Uses the names and order of ``names``, which is keyed by address, in place of numbers."""
 
     def __init__(self, observation: ClusterObservation, names: Mapping[str, str]) -> None:
         super().__init__(observation)
@@ -105,19 +119,20 @@ class NamedNodes(Nodes):
         return False  # these names form no range
 
 
-def _natural(address: str) -> list[tuple[str, int]]:
+def _natural_sort_key(address: str) -> list[tuple[str, int]]:
     """Return a sort key that puts 10.0.0.9 before 10.0.0.10."""
     return [(text, int(number or 0)) for text, number in re.findall(r"(\D*)(\d*)", address)]
 
 
-_HEAD = ("node", "address", "zone", "revision", "raft", "task", "waits for")
-_DISPENSABLE = (
+_HEADER = ("node", "address", "zone", "revision", "raft", "task", "waits for")
+_ABBREVIATIONS = (
     ("task", r"\d{4}-"),
     ("zone", r"^[a-z-]+-(?=\d)"),
     ("revision", r"^.*(?=:)"),
     ("task", r" until .*"),
 )
-"""What a narrow table leaves out, in this order: the year, the region, the family, a lock's end."""
+"""The (column, pattern) pairs to delete, in order, until the table fits: the year, the region, the
+task definition family, and the lock's expiry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,13 +140,13 @@ class NodeRow:
     """One node, as operators see it."""
 
     name: str
-    """Its number in this observation, such as ``b2``. In the next it may be another node's."""
+    """Its short name, such as ``b2``. A later observation may give that name to another node."""
     address: str
     """Its address."""
     task: str | None
-    """The ARN of its task; ``None``: the task has stopped, or is stopping."""
+    """The ARN of its task, or ``None`` if the task has stopped or is stopping."""
     zone: str
-    """Its task's availability zone; empty: not known."""
+    """Its task's availability zone, or empty if unknown."""
     standing: RaftRole
     """Its role in the Raft cluster."""
     leads: bool
@@ -141,9 +156,9 @@ class NodeRow:
     stopping: bool
     """Whether AWS is stopping its task."""
     locked_until: float | None
-    """When its lock ends, in epoch seconds; ``None``: it is not locked."""
+    """When its lock expires, in epoch seconds, or ``None`` if it isn't locked."""
     ours: bool
-    """Whether the lock is ours."""
+    """Whether quorumshift set the lock."""
     why_unlocked: str
     """Why the node votes without a lock, as a clause, if it does."""
     service: str = ""
@@ -153,41 +168,58 @@ class NodeRow:
     stable_name: str = ""
     """With rolling deployments: a name that never passes to another node. The text shows it."""
     waits_for: str = ""
-    """With rolling deployments: the rule that holds it, if it is due."""
+    """With rolling deployments: the rule that blocks its replacement, if one is due."""
     readiness: str = ""
-    """Of a declared node: ``ready`` or ``not ready``. The text shows it instead of the role."""
+    """For a declared server: ``ready`` or ``not ready``. The text shows it instead of the role."""
 
 
 def as_shown(rows: Sequence[NodeRow]) -> list[NodeRow]:
-    """The rows with the names and in the order of the text. JSON keeps the numbers."""
+    """Switch to stable names, if the rows have any, and sort by service and address.
+
+    This is only for text output. JSON keeps the numbered names.
+    """
     if not any(row.stable_name for row in rows):
         return list(rows)
     named = (replace(row, name=row.stable_name) for row in rows)
     return sorted(
-        named, key=lambda row: (not row.service, _natural(row.service), _natural(row.address))
+        named,
+        key=lambda row: (
+            not row.service,
+            _natural_sort_key(row.service),
+            _natural_sort_key(row.address),
+        ),
     )
 
 
-def _one_for_each_node(rows: Sequence[NodeRow]) -> list[NodeRow]:
-    """The rows as shown. A static node that does not answer is seen twice, as a task and as a
-    member. Only its task is kept."""
+def _merge_duplicate_rows(rows: Sequence[NodeRow]) -> list[NodeRow]:
+    """Apply stable names, and return one row for each node.
+
+    With static membership, an unresponsive node is observed twice, as a task and as a member. Keep
+    the task's row, and mark it unreachable.
+    """
     rows = as_shown(rows)
-    twice = {row.name for row in rows if row.task} & {row.name for row in rows if not row.task}
+    duplicate_names = {row.name for row in rows if row.task} & {
+        row.name for row in rows if not row.task
+    }
     return [
-        replace(row, readiness="unreachable") if row.name in twice else row
+        replace(row, readiness="unreachable") if row.name in duplicate_names else row
         for row in rows
-        if row.task or row.name not in twice
+        if row.task or row.name not in duplicate_names
     ]
 
 
 def node_rows(
-    seen: ClusterObservation, policy: Policy, *, deploying: bool, why_released: str = ""
+    observation: ClusterObservation, policy: Policy, *, deploying: bool, why_released: str = ""
 ) -> tuple[NodeRow, ...]:
-    """All nodes, in the order of their short names. The options are those of ``unlocked_votes``."""
-    names = Nodes(seen)
-    health = health_of(seen, policy)
-    reasons = unlocked_votes(seen, policy, deploying=deploying, why_released=why_released)
-    nodes = {node.address: node for node in seen.nodes}
+    """Build a row for each node, ordered by short name.
+
+    The options only affect the explanation for an unlocked voter. ``why_released`` is the reason to
+    give for a healthy voter while ``deploying``.
+    """
+    names = Nodes(observation)
+    health = health_of(observation, policy)
+    reasons = unlocked_votes(observation, policy, deploying=deploying, why_released=why_released)
+    nodes = {node.address: node for node in observation.nodes}
     return tuple(
         NodeRow(
             name=names[address],
@@ -198,10 +230,10 @@ def node_rows(
             leads=node is health.leader,
             ready=node.ready,
             stopping=node.stopping,
-            locked_until=node.locked_until if is_locked(node, seen.at) else None,
-            ours=has_our_lock(node, seen.at),
+            locked_until=node.locked_until if is_locked(node, observation.at) else None,
+            ours=has_our_lock(node, observation.at),
             why_unlocked=reasons.get(address, ""),
-            readiness=("ready" if node in health.healthy else "not ready") * seen.declared,
+            readiness=("ready" if node in health.healthy else "not ready") * observation.declared,
         )
         for address in names.order
         for node in [nodes[address]]
@@ -209,75 +241,93 @@ def node_rows(
 
 
 def count_line(
-    seen: ClusterObservation, assumed: Collection[str] = (), *, all_serve: bool = False
+    observation: ClusterObservation, assumed: Collection[str] = (), *, all_serve: bool = False
 ) -> str:
-    """Summarize the tasks: ``4 tasks, 3 voting (target 3)``, and the desired count if it differs.
-    ``assumed``: addresses of tasks that do not exist yet. ``all_serve``: green tasks count too."""
-    running = [node for node in seen.nodes if node.task and node.address not in assumed]
+    """Summarize the tasks, as in ``4 tasks, 3 voting (target 3)``.
+
+    The desired count is added if it differs from the number of blue tasks, or of all tasks with
+    ``all_serve``. Addresses in ``assumed`` are ignored, because their tasks don't exist yet.
+    """
+    running = [node for node in observation.nodes if node.task and node.address not in assumed]
     serving = [node for node in running if all_serve or node.colour is Colour.BLUE]
-    wanted = f" ({seen.desired} desired)" if len(serving) != seen.desired else ""
-    if seen.declared:
-        return f"{_tasks(running)}{wanted}"
-    line = f"{_tasks(running)}{wanted}, {len(seen.voters)} voting (target {seen.desired_voters})"
-    if seen.read_replicas:
-        line += f"; learners outside the service (left unchanged): {and_list(seen.read_replicas)}"
-    if seen.more_votes_at is None:
+    desired_note = (
+        f" ({observation.desired} desired)" if len(serving) != observation.desired else ""
+    )
+    if observation.declared:
+        return f"{_tasks(running)}{desired_note}"
+    line = f"{_tasks(running)}{desired_note}, {len(observation.voters)} voting (target {observation.desired_voters})"
+    if observation.read_replicas:
+        line += f"; learners outside the service (left unchanged): {and_list(observation.read_replicas)}"
+    if observation.more_votes_at is None:
         return line
-    at = datetime.fromtimestamp(seen.more_votes_at, UTC)
-    return f"{line}; no more voters are added until {at:%H:%M}Z, because the service was scaled in"
+    resume_time = datetime.fromtimestamp(observation.more_votes_at, UTC)
+    return f"{line}; no more voters are added until {resume_time:%H:%M}Z, because the service was scaled in"
 
 
 def node_table(
     rows: Sequence[NodeRow], assumed: Collection[str] = (), width: int = WIDTH
 ) -> list[str]:
-    """A line for each node. ``assumed``: addresses of tasks that do not exist yet.
+    """Format the node table. ``assumed`` holds the addresses of tasks that don't exist yet.
 
-    Cells are shortened as far as ``width`` requires. Names never are, because commands take them:
-    a row that is still too long goes on in a second line.
+    Cells are abbreviated until every row fits on one line of ``width``. Names never are, because
+    commands take them as arguments, so a row that's still too long continues on another line.
     """
-    lines = [_HEAD, *(_cells(row, row.address in assumed) for row in _one_for_each_node(rows))]
+    lines = [
+        _HEADER,
+        *(_format_cells(row, row.address in assumed) for row in _merge_duplicate_rows(rows)),
+    ]
     optional = {
         "revision": (row.revision for row in rows),
         "waits for": (row.waits_for for row in rows),
     }
-    shown = [name for name in _HEAD if name not in optional or any(optional[name])]
-    cells = [{name: one_line(line[_HEAD.index(name)]) for name in shown} for line in lines]
-    for column, pattern in _DISPENSABLE:
-        if column in shown and len(aligned(cells, shown, width)) > len(cells):
+    columns = [name for name in _HEADER if name not in optional or any(optional[name])]
+    cells = [{name: one_line(line[_HEADER.index(name)]) for name in columns} for line in lines]
+    for column, pattern in _ABBREVIATIONS:
+        if column in columns and len(aligned(cells, columns, width)) > len(cells):
             cells = [line | {column: re.sub(pattern, "", line[column])} for line in cells]
-    return aligned(cells, shown, width)
+    return aligned(cells, columns, width)
 
 
 def aligned(
     cells: Sequence[Mapping[str, str]], columns: Sequence[str], width: int = 0
 ) -> list[str]:
-    """Return the lines of a table. Without ``width`` it fits the terminal, and in a pipe each row
-    is one line."""
+    """Format the given ``columns`` of a table, where ``cells`` holds one mapping for each row.
+
+    ``width`` defaults to the terminal's. In a pipe, the default is one line for each row.
+    """
     rows = [[line[name] for name in columns] for line in cells]
     width = width or columns_of(sys.stdout) or sys.maxsize
     return [line for row in stacked(rows, width) for line in row]
 
 
 def lock_remarks(rows: Sequence[NodeRow]) -> list[str]:
-    """Which votes have no lock and why, and which locks are not ours, a sentence each."""
-    rows = _one_for_each_node(rows)
-    reasons: dict[str, list[str]] = {}
+    """Return sentences on which voters are unlocked and why, and which tasks someone else
+    protected."""
+    rows = _merge_duplicate_rows(rows)
+    names_by_reason: dict[str, list[str]] = {}
     for row in rows:
         if row.why_unlocked:
-            reasons.setdefault(row.why_unlocked, []).append(row.name)
-    told = [f"{_are(names)} not locked: {reason}." for reason, names in reasons.items()]
-    others = [row.name for row in rows if row.locked_until is not None and not row.ours]
+            names_by_reason.setdefault(row.why_unlocked, []).append(row.name)
+    sentences = [
+        f"{_join_with_verb(names)} not locked: {reason}."
+        for reason, names in names_by_reason.items()
+    ]
+    externally_protected = [
+        row.name for row in rows if row.locked_until is not None and not row.ours
+    ]
     return [
-        *told,
+        *sentences,
         *(
-            [f"{_are(others)} under scale-in protection that quorumshift did not set."]
-            if others
+            [
+                f"{_join_with_verb(externally_protected)} under scale-in protection that quorumshift did not set."
+            ]
+            if externally_protected
             else []
         ),
     ]
 
 
-def _are(names: Sequence[str]) -> str:
+def _join_with_verb(names: Sequence[str]) -> str:
     return f"{comma_list(names)} {'is' if len(names) == 1 else 'are'}"
 
 
@@ -285,15 +335,16 @@ def _tasks(running: Sequence[Node]) -> str:
     return f"{len(running)} task{'' if len(running) == 1 else 's'}"
 
 
-def _cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
-    raft = "-" if row.standing is RaftRole.NON_MEMBER else row.standing.value
-    raft = row.readiness or raft
+def _format_cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
+    """Format a node's cells in the order of ``_HEADER``."""
+    role = "-" if row.standing is RaftRole.NON_MEMBER else row.standing.value
+    role = row.readiness or role
     return (
         row.name,
         row.address,
         row.zone or "-",
         row.revision or "-",
-        "leader" if row.leads else raft,
+        "leader" if row.leads else role,
         "assumed" if assumed else _task(row),
         row.waits_for or "-",
     )

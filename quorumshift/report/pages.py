@@ -1,4 +1,10 @@
-"""The pages of ``status``, ``verify``, ``history``, ``recover`` and a deployment's preview."""
+"""Formats the text output of ``status``, ``verify``, ``history``, ``recover`` and deployment
+previews.
+
+Most pages are built from (label, text) rows, and omit rows whose text is empty. ``status`` is that
+command's JSON object. A *record* is the JSON summary of one execution, and its ``nodeByNode`` key
+holds a rolling deployment's progress.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +43,7 @@ from quorumshift.report.status_summary import answer_rows
 from quorumshift.report.tables import stacked
 from quorumshift.report.wrapping import WIDTH, length, wrap_with_prefix
 
-_HEADS = {
+_VERDICT_HEADINGS = {
     Decision.PROCEED: "Healthy",
     Decision.WAIT: "Not stable yet",
     Decision.ABORT: "Not healthy",
@@ -46,17 +52,21 @@ _HEADS = {
 
 def verdict_as_text(
     verdict: Verdict,
-    busy: str = "",
+    deployment_id: str = "",
     *,
     held: bool = False,
     names: Mapping[str, str] | None = None,
     repair: str = "",
 ) -> str:
-    """The verdict on the Raft cluster. ``busy``: the deployment that is in progress or ``held``, or
-    empty. ``names``: of the nodes, by address. ``repair``: what to do next."""
+    """Format the cluster's health verdict for ``quorumshift verify``.
+
+    ``deployment_id`` identifies any deployment that is in progress or ``held``. Without one, the
+    ``repair`` advice is shown. ``names`` maps addresses to node names.
+    """
     names = names or {}
     lines = wrap_with_prefix(
-        f"{_HEADS[verdict.decision]}: ", replace_addresses_with_names(verdict.sentence, names)
+        f"{_VERDICT_HEADINGS[verdict.decision]}: ",
+        replace_addresses_with_names(verdict.sentence, names),
     )
     lines += wrap_with_prefix(
         "  cluster    ",
@@ -64,75 +74,82 @@ def verdict_as_text(
     )
     if held:
         lines += wrap_with_prefix(
-            "  deployment ", f"{busy} is held. Run `quorumshift status` for next steps"
+            "  deployment ", f"{deployment_id} is held. Run `quorumshift status` for next steps"
         )
-    elif busy:
+    elif deployment_id:
         lines += wrap_with_prefix(
-            "  deployment ", f"{busy} is in progress, so a new deployment would be rejected"
+            "  deployment ",
+            f"{deployment_id} is in progress, so a new deployment would be rejected",
         )
     elif repair:
         lines += wrap_with_prefix("  next       ", repair)
     return "\n".join(lines)
 
 
-def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int = WIDTH) -> str:
-    """The page of ``quorumshift status``: three answers, the nodes, and then the details."""
+def status_page(
+    status: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int = WIDTH
+) -> str:
+    """Format ``quorumshift status``: the quorum summary, the node table, and then the details."""
     names = {row.address: row.stable_name for row in nodes if row.stable_name}
-    due = from_json(DuePlan, found["due"]).text if found.get("due") else ""
-    hides_last = found["deployment"] or found["execution"] or found.get("observeOnly")
-    saved = found.get("snapshots")
+    due = from_json(DuePlan, status["due"]).text if status.get("due") else ""
+    hides_last_deployment = status["deployment"] or status["execution"] or status.get("observeOnly")
+    snapshots = status.get("snapshots")
     rows = [
-        ("service", "" if len({row.service for row in nodes} - {""}) > 1 else found["service"]),
-        ("revision", _revision(found["serving"])),
-        *(_of_rolling(found) if "hold" in found else _of_blue_green(found)),
-        ("approval", _approval(found["deployment"] or {})),
-        ("traffic", _traffic(found["deployment"])),
-        ("execution", _execution(found["execution"])),
-        ("console", execution_page((found["execution"] or {}).get("executionArn", ""))),
-        ("last", "" if hides_last else _last(found["last"])),
-        ("cluster", replace_addresses_with_names(_cluster(found), names)),
+        ("service", "" if len({row.service for row in nodes} - {""}) > 1 else status["service"]),
+        ("revision", _describe_serving_revision(status["serving"])),
+        *(_build_rolling_rows(status) if "hold" in status else _build_blue_green_rows(status)),
+        ("approval", _describe_pending_approval(status["deployment"] or {})),
+        ("traffic", _format_traffic(status["deployment"])),
+        ("execution", _describe_execution(status["execution"])),
+        ("console", execution_page((status["execution"] or {}).get("executionArn", ""))),
+        ("last", "" if hides_last_deployment else _describe_last_deployment(status["last"])),
+        ("cluster", replace_addresses_with_names(_describe_cluster_health(status), names)),
         *(
             (
                 "unguarded",
                 replace_addresses_with_names(from_json(ProtectionGap, gap).sentence, names),
             )
-            for gap in found.get("gaps", ())
+            for gap in status.get("gaps", ())
         ),
         ("due", replace_addresses_with_names(due, names)),
-        ("pending", found.get("pendingSettings")),
-        ("observed", found.get("observed")),
-        ("snapshot", saved and status_text(from_json(SnapshotStatus, saved))),
-        ("risk", found.get("risk")),
-        ("nodes", found["tasks"]),
+        ("pending", status.get("pendingSettings")),
+        ("observed", status.get("observed")),
+        ("snapshot", snapshots and status_text(from_json(SnapshotStatus, snapshots))),
+        ("risk", status.get("risk")),
+        ("nodes", status["tasks"]),
         *(("locks", text) for text in lock_remarks(nodes)),
     ]
-    first, details = (
+    summary, details = (
         [
             line
             for name, text in part
             if text
             for line in wrap_with_prefix(f"{name:<11}", str(text), width)
         ]
-        for part in (answer_rows(found), rows)
+        for part in (answer_rows(status), rows)
     )
-    parts = (first, node_table(nodes, width=width) if nodes else [], details)
+    parts = (summary, node_table(nodes, width=width) if nodes else [], details)
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
-def _of_blue_green(found: Mapping[str, Any]) -> list[tuple[str, str]]:
-    deployment = _deployment(found["deployment"], begun=found["execution"] is not None)
+def _build_blue_green_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Build the status rows that only blue/green has: the traffic routing and the deployment's
+    stage."""
+    deployment = _deployment(status["deployment"], begun=status["execution"] is not None)
     return [
-        ("users", found["serving"]["users"]),
-        ("misrouted", get_mapping(found, "misrouted").get("cause", "")),
-        ("note", found.get("trafficUnchecked", "")),
+        ("users", status["serving"]["users"]),
+        ("misrouted", get_mapping(status, "misrouted").get("cause", "")),
+        ("note", status.get("trafficUnchecked", "")),
         ("deployment", deployment),
     ]
 
 
-def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
-    deployment, execution, hold = found["deployment"], found["execution"], found["hold"]
+def _build_rolling_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Build the status rows for a rolling deployment that is only observed, held, absent or
+    running."""
+    deployment, execution, hold = status["deployment"], status["execution"], status["hold"]
     progress = get_mapping(execution or {}, "nodeByNode")
-    if services := found.get("observing"):
+    if services := status.get("observing"):
         return [
             (
                 "deployment",
@@ -149,7 +166,7 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
         text = f"{deployment['undoes']} is being rolled back"
     elif progress.get("nodes"):
         text += f": {progress['replaced']} of {progress['nodes']} nodes replaced"
-    if not (execution or found.get("observeOnly")):
+    if not (execution or status.get("observeOnly")):
         text += ". The guard has not picked it up yet, and ECS cannot stop the locked tasks"
     return [
         ("deployment", text),
@@ -158,7 +175,7 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     ]
 
 
-def _revision(serving: Mapping[str, Any]) -> str:
+def _describe_serving_revision(serving: Mapping[str, Any]) -> str:
     if not serving["taskDefinition"]:
         return "unknown (no healthy tasks)"
     tags = [f"tag {tag}" for tag in serving.get("imageTags", ())]
@@ -166,164 +183,204 @@ def _revision(serving: Mapping[str, Any]) -> str:
 
 
 def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
-    """Describe the running deployment. ``begun``: an execution runs, even if it has none now."""
+    """Describe the running deployment and its stage, or report that there is none.
+
+    An execution can be running while it has no deployment, so ``has_execution`` changes the
+    wording.
+    """
     if deployment is None:
         return "none right now" if begun else "none in progress"
-    undoes = f", rolling back {deployment['undoes']}" if deployment["undoes"] else ""
-    unread = unread_text(deployment.get("unread", ()))
-    return f"{deployment['id']} at {deployment['stage'] or 'the start'}{undoes}{unread}"
+    rollback_note = f", rolling back {deployment['undoes']}" if deployment["undoes"] else ""
+    unread_note = unread_text(deployment.get("unread", ()))
+    return f"{deployment['id']} at {deployment['stage'] or 'the start'}{rollback_note}{unread_note}"
 
 
-def _traffic(deployment: Mapping[str, Any] | None) -> str:
+def _format_traffic(deployment: Mapping[str, Any] | None) -> str:
     traffic = (deployment or {}).get("traffic")
     return f"blue {traffic['blue']:g}%, green {traffic['green']:g}%" if traffic else ""
 
 
-def _execution(execution: Mapping[str, Any] | None) -> str:
+def _describe_execution(execution: Mapping[str, Any] | None) -> str:
     if execution is None:
         return ""
-    by = execution["request"].get("initiator")
-    asked = f", started by {by}" if by else ""
-    asked += f"; {stop.text()}" if (stop := stop_request(execution)) else ""
+    initiator = execution["request"].get("initiator")
+    attribution = f", started by {initiator}" if initiator else ""
+    attribution += f"; {stop.text()}" if (stop := stop_request(execution)) else ""
     return (
         f"{execution['execution']} at {execution['state'] or 'the start'} for "
-        f"{clock(execution['seconds'])}: {what(execution['request'])}{asked}; follow it with "
+        f"{clock(execution['seconds'])}: {what(execution['request'])}{attribution}; follow it with "
         f"`quorumshift watch {execution['execution']}`"
     )
 
 
-def _last(last: Mapping[str, Any] | None) -> str:
-    if last is None:
+def _describe_last_deployment(record: Mapping[str, Any] | None) -> str:
+    if record is None:
         return "nothing has been deployed yet"
-    how = head(last).lower()
-    return f"{last['execution']}, {last['started']}: {how}. {last['cause']}".strip()
+    result = head(record).lower()
+    return f"{record['execution']}, {record['started']}: {result}. {record['cause']}".strip()
 
 
-def _cluster(found: Mapping[str, Any]) -> str:
-    if found["cluster"] is None:
-        return f"unknown: {found['trouble']}"
-    # A rolling deployment stops a voter on purpose, and nobody should bring that one back.
-    waits = get_mapping(found["execution"] or {}, "nodeByNode").get("waitsFor") or found.get("hold")
-    if waits and not found["gaps"] and found["cluster"]["decision"] != Decision.PROCEED:
+def _describe_cluster_health(status: Mapping[str, Any]) -> str:
+    """Return the reasons for the health verdict, or why the cluster couldn't be read.
+
+    An unhealthy verdict is hidden while a rolling deployment waits or is held, unless there are
+    protection gaps. It would advise bringing back a voter that was stopped on purpose.
+    """
+    if status["cluster"] is None:
+        return f"unknown: {status['trouble']}"
+    is_waiting_or_held = get_mapping(status["execution"] or {}, "nodeByNode").get(
+        "waitsFor"
+    ) or status.get("hold")
+    if (
+        is_waiting_or_held
+        and not status["gaps"]
+        and status["cluster"]["decision"] != Decision.PROCEED
+    ):
         return ""
-    return " ".join(found["cluster"]["reasons"])
+    return " ".join(status["cluster"]["reasons"])
 
 
-def _approval(deployment: Mapping[str, Any]) -> str:
-    if not (pause := deployment.get("waits")):
+def _describe_pending_approval(deployment: Mapping[str, Any]) -> str:
+    if not (point := deployment.get("waits")):
         return ""
-    return f"waiting for `quorumshift approve` or `quorumshift reject` ({pause})"
+    return f"waiting for `quorumshift approve` or `quorumshift reject` ({point})"
 
 
-_HEAD = ("started", "outcome", "revision", "took", "started by", "execution")
-_LONGEST = 24
+_HISTORY_HEADER = ("started", "outcome", "revision", "took", "started by", "execution")
+_MAX_REQUEST_CHARACTERS = 24
 
 
 def history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
-    """One row for each execution, the newest first, and below it who stopped it and why. If a
-    terminal's ``width`` is too small, the last columns go on in further lines."""
+    """Format a table of executions, newest first, with any remarks below each row.
+
+    Columns that don't fit in ``width`` continue on further lines. A width of 0 means no limit.
+    """
     if not records:
         return "Nothing has been deployed yet. Start with: quorumshift deploy"
     width = width or sys.maxsize
-    lines, *rows = stacked([_HEAD, *map(_row, records)], width)
+    lines, *rows = stacked([_HISTORY_HEADER, *map(_format_history_row, records)], width)
     for row, record in zip(rows, records, strict=True):
         lines += row
-        lines += [line for text in _remarks(record) for line in wrap_with_prefix("  ", text, width)]
+        lines += [
+            line
+            for text in _list_history_remarks(record)
+            for line in wrap_with_prefix("  ", text, width)
+        ]
     return "\n".join(lines)
 
 
 def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
-    """One row for each action of a guard, the newest first, and below a failed one its error."""
+    """Format a table of the guard's actions, newest first, with the error below each failed one.
+
+    A reason that's too long for even a line of its own is wrapped. A ``width`` of 0 means no limit.
+    """
     if not actions:
         return "The guard has not logged any actions yet."
     width = width or sys.maxsize
-    head = ("time (UTC)", "action", "node", "by", "why")
-    lines, *rows = stacked([head, *map(_action_row, actions)], width)
-    for row, action in zip(rows, actions, strict=True):
-        lines += row[:-1]
-        is_too_wide = length(row[-1]) > width
+    header = ("time (UTC)", "action", "node", "by", "why")
+    lines, *rows = stacked([header, *map(_format_action_row, actions)], width)
+    for row_lines, action in zip(rows, actions, strict=True):
+        lines += row_lines[:-1]
+        is_too_wide = length(row_lines[-1]) > width
         lines += (
-            wrap_with_prefix("  ", action.why, width) if is_too_wide else filter(None, row[-1:])
+            wrap_with_prefix("  ", action.why, width)
+            if is_too_wide
+            else filter(None, row_lines[-1:])
         )
         if action.result != "ok":
             lines += wrap_with_prefix("  ", f"FAILED: {action.detail}".rstrip(": "), width)
     return "\n".join(lines)
 
 
-def _action_row(action: LoggedAction) -> tuple[str, ...]:
-    at = f"{datetime.fromtimestamp(action.at, UTC):%Y-%m-%d %H:%M:%S}"
+def _format_action_row(action: LoggedAction) -> tuple[str, ...]:
+    timestamp = f"{datetime.fromtimestamp(action.at, UTC):%Y-%m-%d %H:%M:%S}"
     return (
-        at,
+        timestamp,
         *(one_line(text) or "-" for text in (action.action, action.node, action.by)),
         one_line(action.why),
     )
 
 
-def _remarks(record: Mapping[str, Any]) -> list[str]:
-    due = str(record["execution"]).startswith(f"{DUE}-") and record["request"].get("description")
+def _list_history_remarks(record: Mapping[str, Any]) -> list[str]:
+    """List why an automatic node-maintenance execution started, and who stopped the execution and
+    why, where those apply."""
+    maintenance_reason = str(record["execution"]).startswith(f"{DUE}-") and record["request"].get(
+        "description"
+    )
     stop = stop_request(record)
-    return [text for text in (str(due or ""), stop.text() if stop else "") if text]
+    return [text for text in (str(maintenance_reason or ""), stop.text() if stop else "") if text]
 
 
 def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
-    """Return a warning if the latest deployment of this image was rolled back; else empty."""
-    last = next((one for one in records if (one["revision"] or {}).get("image") == image), None)
+    """Return a warning if the latest deployment of ``image`` was rolled back, or else an empty
+    string.
+
+    ``records`` must be newest first. Being superseded by another deployment doesn't count.
+    """
+    last = next(
+        (record for record in records if (record["revision"] or {}).get("image") == image), None
+    )
     if last is None or last["ending"] != ExecutionResult.ROLLED_BACK:
         return ""
     if get_mapping(last, "nodeByNode").get("superseded"):
         return ""
-    why = f" ({last['error']})" if last["error"] else ""
+    error_note = f" ({last['error']})" if last["error"] else ""
     return (
-        f"this image was rolled back when it was deployed on {_minute(last)} UTC{why}; "
+        f"this image was rolled back when it was deployed on {_format_start_minute(last)} UTC{error_note}; "
         f"`quorumshift report {last['execution']}` shows what happened"
     )
 
 
-def _minute(record: Mapping[str, Any]) -> str:
+def _format_start_minute(record: Mapping[str, Any]) -> str:
+    """Format the start time like ``2026-11-23 06:48``."""
     return str(record["started"]).replace("T", " ")[:16]
 
 
-def _row(record: Mapping[str, Any]) -> tuple[str, ...]:
+def _format_history_row(record: Mapping[str, Any]) -> tuple[str, ...]:
     revision = record["revision"] or {}
-    to = arn_suffix(revision.get("to")) or _cut(what(record["request"]))
+    target = arn_suffix(revision.get("to")) or _truncate_request(what(record["request"]))
     return (
         str(record["started"]).replace("T", " ").removesuffix("Z"),
         head(record),
-        to,
+        target,
         clock(float(record["seconds"])),
         str(record["request"].get("initiator") or "-"),
         str(record["execution"]),
     )
 
 
-def _cut(text: str) -> str:
-    return text if len(text) <= _LONGEST else f"{text[: _LONGEST - 1]}…"
+def _truncate_request(text: str) -> str:
+    return (
+        text if len(text) <= _MAX_REQUEST_CHARACTERS else f"{text[: _MAX_REQUEST_CHARACTERS - 1]}…"
+    )
 
 
 _LABEL_WIDTH = 11
-_NO_WAY_BACK = (
+_IRREVERSIBLE_WARNING = (
     "this deployment is irreversible. Once the last old voter is removed, it cannot be rolled "
     "back by an alarm, `quorumshift stop` or `quorumshift rollback`"
 )
 
 
-_FIRST = "will be stopped and rolled back first, if that is still possible"
+_PREEMPTION_NOTE = "will be stopped and rolled back first, if that is still possible"
 
 
-def preview_page(preview: Preview, course: Sequence[tuple[str, str]] = ()) -> str:
-    """What changes, how traffic and votes move, and why it would be refused now. ``course``: the
-    labels and texts that say how it goes, if it shifts no traffic."""
-    bake = 0 if preview.irreversible else preview.bake_minutes
+def preview_page(preview: Preview, rollout_rows: Sequence[tuple[str, str]] = ()) -> str:
+    """Format a deployment's preview: what changes, how it rolls out, and any warnings or refusals.
+
+    A rolling deployment passes ``rollout_rows`` to replace the rows about traffic and the handover.
+    """
+    bake_minutes = 0 if preview.irreversible else preview.bake_minutes
     rows = [
         ("account", preview.account and f"{preview.account} in {preview.region}"),
         ("request", preview.asked),
-        ("stops", f"{preview.replaces}: {_FIRST}" if preview.replaces else ""),
+        ("stops", f"{preview.replaces}: {_PREEMPTION_NOTE}" if preview.replaces else ""),
         ("from", arn_suffix(preview.before)),
         ("to", arn_suffix(preview.after) or "a new revision"),
-        *_changed(preview),
-        *(course or _shifts(preview, bake)),
-        ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
-        ("CAUTION", risk_of_baking(bake) if bake else ""),
+        *_build_change_rows(preview),
+        *(rollout_rows or _build_traffic_and_handover_rows(preview, bake_minutes)),
+        ("CAUTION", _IRREVERSIBLE_WARNING if preview.irreversible else ""),
+        ("CAUTION", risk_of_baking(bake_minutes) if bake_minutes else ""),
         *(("CAUTION", text) for text in preview.warnings),
         *(("note", text) for text in preview.notes),
         *(("REFUSED", text) for text in preview.refusals),
@@ -336,17 +393,19 @@ def preview_page(preview: Preview, course: Sequence[tuple[str, str]] = ()) -> st
     )
 
 
-def _shifts(preview: Preview, bake: int) -> list[tuple[str, str]]:
+def _build_traffic_and_handover_rows(preview: Preview, bake_minutes: int) -> list[tuple[str, str]]:
     return [
-        ("approval", _asks(preview, TRAFFIC, "an hour")),
-        ("traffic", f"{_traffic_steps(preview.steps)} ({preview.config})"),
-        ("blue", f"stops {preview.termination_minutes + bake} min after the last step"),
-        ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
+        ("approval", _describe_required_approval(preview, TRAFFIC, "an hour")),
+        ("traffic", f"{_describe_traffic_steps(preview.steps)} ({preview.config})"),
+        ("blue", f"stops {preview.termination_minutes + bake_minutes} min after the last step"),
+        ("approval", _describe_required_approval(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
         ("votes", preview.handover),
     ]
 
 
-def _changed(preview: Preview) -> list[tuple[str, str]]:
+def _build_change_rows(preview: Preview) -> list[tuple[str, str]]:
+    """Build a row for each difference between the old and new revisions, labelling only the
+    first."""
     if preview.changes is None:
         return [("changes", "only the image, which has not been built yet")]
     if not preview.changes and preview.others:
@@ -355,11 +414,12 @@ def _changed(preview: Preview) -> list[tuple[str, str]]:
         return [("changes", "none: the same revision is deployed again")]
     rows: list[tuple[str, str]] = []
     for change in preview.changes:
-        rows += [("changes" if not rows else " ", f"{change.what}: {_sides(change)}")]
+        rows += [("changes" if not rows else " ", f"{change.what}: {_describe_change(change)}")]
     return rows
 
 
-def _sides(change: Change) -> str:
+def _describe_change(change: Change) -> str:
+    """Describe how a setting changes. If both values display the same, just report "changed"."""
     if change.before is None:
         return f"added ({change.after})"
     if change.after is None:
@@ -369,27 +429,28 @@ def _sides(change: Change) -> str:
     return f"{change.before} → {change.after}"
 
 
-def _traffic_steps(steps: Sequence[TrafficStep]) -> str:
+def _describe_traffic_steps(steps: Sequence[TrafficStep]) -> str:
+    """Describe an all-at-once (one step), canary (two steps) or linear traffic shift."""
     first, last = steps[0], steps[-1]
     if len(steps) == 1:
         return "all to green at once"
     if len(steps) == 2:
         return f"green {first.green}% immediately, {last.green}% after {last.minute} min"
-    more = steps[1].minute - first.minute
+    interval_minutes = steps[1].minute - first.minute
     return (
-        f"green {first.green}% immediately, {first.green}% more every {more} min, {last.green}% "
+        f"green {first.green}% immediately, {first.green}% more every {interval_minutes} min, {last.green}% "
         f"after {last.minute} min"
     )
 
 
-def _asks(preview: Preview, pause: ApprovalPoint, within: str) -> str:
-    if pause.name not in preview.approve:
+def _describe_required_approval(preview: Preview, point: ApprovalPoint, time_limit: str) -> str:
+    if point.name not in preview.approve:
         return ""
-    return f"run `quorumshift approve` within {within}, before {pause.then}"
+    return f"run `quorumshift approve` within {time_limit}, before {point.then}"
 
 
 def recovery_page(plan: RecoveryPlan) -> str:
-    """Render the plan of ``quorumshift recover``: what is left, what to do, and what may be
+    """Format the plan of ``quorumshift recover``: the surviving voters, what to do, and what may be
     lost."""
     lines = []
     if plan.lost:

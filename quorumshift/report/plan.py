@@ -1,4 +1,9 @@
-"""The page of ``quorumshift plan``: a handover's path, and what the loss of each node would do."""
+"""Formats the output of ``quorumshift plan`` for a blue/green handover.
+
+The *path* has one row for the present and one for each step. The *loss grid* shows the effect of
+losing each node at each row. In a preview, ``imagined`` lists the green tasks that are assumed but
+don't exist yet, and ``busy`` is a running deployment that the plan doesn't cover.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +24,13 @@ from quorumshift.report.wrapping import WIDTH, wrap_with_prefix
 NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
 BLUE_AGAIN = "from here blue alone has a quorum again"
 LEGEND = {"*": "locked by task scale-in protection", "!": "unhealthy voter"}
-_FACTS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
-_WIDE = ((*_FACTS, "green can stop", "blue can stop"),)
-_MIDDLE = (
+_BASE_COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
+_WIDE_HEADER = ((*_BASE_COLUMNS, "green can stop", "blue can stop"),)
+_MEDIUM_HEADER = (
     ("#", "step", "voters", "learn-", "leader", "quorum", "toler-", "green can", "blue can"),
     ("", "", "", "ers", "", "", "ance", "stop", "stop"),
 )
-_NARROW = (
+_NARROW_HEADER = (
     ("#", "step", "voters", "learn-", "leader", "quorum", "toler-", "green", "blue"),
     ("", "", "", "ers", "", "", "ance", "can", "can"),
     ("", "", "", "", "", "", "", "stop", "stop"),
@@ -33,24 +38,31 @@ _NARROW = (
 
 
 def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
-    """The lines of the table, with as much space as ``width`` allows. A line marks the step from
-    which the quorum needs green, or no longer does."""
-    cells = [row_cells(at, row, nodes) for at, row in enumerate(rows)]
-    for head, gap in ((_WIDE, 2), (_MIDDLE, 2), (_NARROW, 1)):
-        lines = columns([*head, *cells], gap)
-        whole = max(map(len, lines))
-        if whole <= width:
+    """Format the path as a table with a legend, in the widest layout that fits ``width``.
+
+    A divider marks each step at which the quorum starts or stops needing green.
+    """
+    cells = [row_cells(index, row, nodes) for index, row in enumerate(rows)]
+    for header, gap in ((_WIDE_HEADER, 2), (_MEDIUM_HEADER, 2), (_NARROW_HEADER, 1)):
+        lines = columns([*header, *cells], gap)
+        table_width = max(map(len, lines))
+        if table_width <= width:
             break
-    for at in reversed(range(1, len(rows))):
-        if rows[at].quorum_without_green != rows[at - 1].quorum_without_green:
-            mark = BLUE_AGAIN if rows[at].quorum_without_green else NEEDS_GREEN
-            lines.insert(len(head) + at, f"── {mark} ".ljust(whole, "─").rstrip())
-    marks = [f"{mark} {says}" for mark, says in LEGEND.items() if any(mark in t for t in lines)]
-    return lines + ["   ".join(marks)] * bool(marks)
+    for index in reversed(range(1, len(rows))):
+        if rows[index].quorum_without_green != rows[index - 1].quorum_without_green:
+            divider = BLUE_AGAIN if rows[index].quorum_without_green else NEEDS_GREEN
+            lines.insert(len(header) + index, f"── {divider} ".ljust(table_width, "─").rstrip())
+    legend = [
+        f"{symbol} {meaning}"
+        for symbol, meaning in LEGEND.items()
+        if any(symbol in line for line in lines)
+    ]
+    return lines + ["   ".join(legend)] * bool(legend)
 
 
 def step_text(step: Step | None, nodes: Nodes) -> str:
-    """A step in short: ``promote g1``, ``lock b1 b2``. Before the first step it is ``now``."""
+    """Format a step like ``promote g1`` or ``lock b1 b2``. The path's first row has none, and is
+    ``now``."""
     if step is None:
         return "now"
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
@@ -58,31 +70,32 @@ def step_text(step: Step | None, nodes: Nodes) -> str:
     return f"{step.kind} {nodes[step.address]}"
 
 
-def columns(lines: Sequence[Sequence[str]], gap: int) -> list[str]:
-    """Rows of cells as lines with ``gap`` spaces between the columns. The first column is aligned
-    to the right."""
-    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    between = " " * gap
+def columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
+    """Align rows of cells with ``gap`` spaces between columns. The first column, the row number, is
+    right-aligned."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    separator = " " * gap
     return [
         f"{number:>{widths[0]}} "
-        + between.join(
+        + separator.join(
             f"{cell:<{width}}" for cell, width in zip(cells, widths[1:], strict=True)
         ).rstrip()
-        for number, *cells in lines
+        for number, *cells in rows
     ]
 
 
-def row_cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
-    """The cells of one row of the path. ``at``: its number."""
-    marks: dict[str, str] = {
+def row_cells(index: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
+    """Format the cells of one row of the path, marking locked and unhealthy nodes as in the
+    legend."""
+    suffixes: dict[str, str] = {
         address: "*" * (address in row.locked) + "!" * (address in row.unhealthy)
         for address in (*row.voters, *row.learners)
     }
     return (
-        str(at),
+        str(index),
         step_text(row.step, nodes),
-        nodes.group(row.voters, marks),
-        nodes.group(row.learners, marks) or "-",
+        nodes.group(row.voters, suffixes),
+        nodes.group(row.learners, suffixes) or "-",
         nodes[row.leader],
         f"{row.quorum} of {len(row.voters)}",
         str(row.tolerance),
@@ -119,41 +132,49 @@ def grid(
     title: str = TITLE,
     meanings: Mapping[str, str] = MEANINGS,
 ) -> list[str]:
-    """Draw what the loss of each node (a column) would do at each step (a row), with title and
-    legend. If the grid is wider than ``width``, it continues below."""
-    known = [{death.address: cell(death) for death in deaths} for deaths in forecast]
-    some = [
-        [nodes[address], *(cells[address] for cells in known)]
+    """Format the effect of losing each node (a column) at each step (a row), with a title and
+    legend.
+
+    Columns that don't fit in ``width`` continue in another block below.
+    """
+    cells_by_step = [{loss.address: cell(loss) for loss in losses} for losses in forecast]
+    node_columns = [
+        [nodes[address], *(cells[address] for cells in cells_by_step)]
         for address in nodes.order
-        if all(address in cells for cells in known)
+        if all(address in cells for cells in cells_by_step)
     ]
-    heads = [
-        ["#", *(str(at) for at in range(len(rows)))],
+    label_columns = [
+        ["#", *(str(index) for index in range(len(rows)))],
         ["step", *(step_text(row.step, nodes) for row in rows)],
     ]
     lines = wrap_with_prefix("", title, width)
-    for at, block in enumerate(_blocks(some, width - sum(map(_width, heads)) - 1)):
-        lines += [""] * bool(at) + columns(list(zip(*heads, *block, strict=True)), 2)
-    return lines + _legend({text for column in some for text in column[1:]}, meanings, width)
+    for index, block in enumerate(
+        _split_into_blocks(node_columns, width - sum(map(_measure_column, label_columns)) - 1)
+    ):
+        lines += [""] * bool(index) + columns(list(zip(*label_columns, *block, strict=True)), 2)
+    return lines + _format_loss_legend(
+        {text for column in node_columns for text in column[1:]}, meanings, width
+    )
 
 
-def cell(death: TaskLoss) -> str:
-    """One cell: ``1 go``, ``0 wait~``, ``LOST``."""
-    if death.role is RaftRole.NON_MEMBER and death.outlook is PredictedOutcome.GOES_ON:
+def cell(loss: TaskLoss) -> str:
+    """Format the remaining tolerance and the outcome, like ``1 go``, ``0 wait~`` or ``LOST``.
+    ``LOSS_LEGEND`` explains the symbols."""
+    if loss.role is RaftRole.NON_MEMBER and loss.outlook is PredictedOutcome.GOES_ON:
         return "."
-    election = "~" if death.election else ""
-    if death.outlook is PredictedOutcome.QUORUM_LOST:
-        return f"{WORDS[death.outlook]}{election}"
-    return f"{death.tolerance} {WORDS[death.outlook]}{election}"
+    election = "~" if loss.election else ""
+    if loss.outlook is PredictedOutcome.QUORUM_LOST:
+        return f"{WORDS[loss.outlook]}{election}"
+    return f"{loss.tolerance} {WORDS[loss.outlook]}{election}"
 
 
-def _blocks(some: list[list[str]], room: int) -> list[list[list[str]]]:
-    """As many columns in a block as fit, but at least one."""
+def _split_into_blocks(node_columns: list[list[str]], max_width: int) -> list[list[list[str]]]:
+    """Split the columns into blocks that fit in ``max_width``, with at least one column in each."""
     blocks: list[list[list[str]]] = []
     used = 0
-    for column in some:
-        needed = _width(column) + 2
-        if not blocks or used + needed > room:
+    for column in node_columns:
+        needed = _measure_column(column) + 2
+        if not blocks or used + needed > max_width:
             blocks.append([])
             used = 0
         blocks[-1].append(column)
@@ -161,11 +182,12 @@ def _blocks(some: list[list[str]], room: int) -> list[list[list[str]]]:
     return blocks
 
 
-def _width(column: Sequence[str]) -> int:
+def _measure_column(column: Sequence[str]) -> int:
     return max(map(len, column))
 
 
-def _legend(cells: set[str], meanings: Mapping[str, str], width: int) -> list[str]:
+def _format_loss_legend(cells: set[str], meanings: Mapping[str, str], width: int) -> list[str]:
+    """Explain only those words and symbols that appear in ``cells``."""
     used = {word for text in cells for word in text.removesuffix("~").split()}
     used |= {"~" for text in cells if text.endswith("~")}
     return [
@@ -183,7 +205,7 @@ HEADS = {
     PlanDecision.BLOCKED: "Blocked",
 }
 _NO_LEARNERS = ", without learners: a new voter counts as failed until it has caught up"
-_COVERS = {
+_LOCK_COVER_DESCRIPTIONS = {
     LockCover.QUORUM: "a quorum of voters stays locked throughout",
     LockCover.EITHER: "the quorum survives if either the unlocked blue or the unlocked green "
     "tasks stop",
@@ -191,185 +213,202 @@ _COVERS = {
 }
 
 
-def as_json(prospect: PlanPreview) -> str:
-    """Render the plan as one JSON object."""
-    return shown.as_json(to_json(prospect))
+def as_json(preview: PlanPreview) -> str:
+    return shown.as_json(to_json(preview))
 
 
-def as_text(prospect: PlanPreview, width: int = WIDTH) -> str:
-    """The page, folded to ``width`` columns. Tables keep the width that they need."""
-    nodes = Nodes(prospect.observation)
+def as_text(preview: PlanPreview, width: int = WIDTH) -> str:
+    """Format the whole plan, wrapping text to ``width``. Tables may be wider if they have to be."""
+    nodes = Nodes(preview.observation)
     parts = [
-        [line for text in _head(prospect, nodes) for line in wrap_with_prefix("", text, width)],
-        [line for name, text in _facts(prospect, nodes) for line in labelled(name, text, width)],
-        node_table(rows := _nodes(prospect), prospect.imagined, width),
+        [line for text in _head(preview, nodes) for line in wrap_with_prefix("", text, width)],
+        [
+            line
+            for name, text in _build_detail_rows(preview, nodes)
+            for line in labelled(name, text, width)
+        ],
+        node_table(rows := _nodes(preview), preview.imagined, width),
         [line for text in lock_remarks(rows) for line in wrap_with_prefix("", text, width)],
     ]
-    path = prospect.plan.path
+    path = preview.plan.path
     if path:
-        parts += [path_table(path, nodes, width), grid(path, prospect.forecast, nodes, width)]
-        parts += [_changes(prospect, width), _wrapped(prospect, width)]
+        parts += [path_table(path, nodes, width), grid(path, preview.forecast, nodes, width)]
+        parts += [_format_changes(preview, width), _wrapped(preview, width)]
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
-def _head(prospect: PlanPreview, nodes: Nodes) -> list[str]:
-    """Return the first lines: the next step, then what the operator must know about it."""
-    found = prospect.plan
+def _head(preview: PlanPreview, nodes: Nodes) -> list[str]:
+    """Build the opening sentences: the plan's assumptions, the next step, and any warnings."""
+    plan = preview.plan
     lines = []
-    if prospect.stopped and prospect.goal is Colour.BLUE:
+    if preview.stopped and preview.goal is Colour.BLUE:
         lines.append("The deployment has stopped, so the votes move back to blue.")
-    if prospect.imagined:
-        count = len(prospect.imagined)
+    if preview.imagined:
+        count = len(preview.imagined)
         lines.append(
-            f"{_why_imagined(prospect)}, so this plan assumes {counted(count, 'new task')}."
+            f"{_explain_assumed_tasks(preview)}, so this plan assumes {counted(count, 'new task')}."
         )
-    elif prospect.busy:
-        lines.append(f"{_busy(prospect)}.")
-    what = f"{step_text(found.step, nodes)}. " if found.step else ""
-    lines.append(f"{HEADS[found.decision]}: {what}{found.sentence}")
-    if not prospect.safe:
-        lines.append(_unsafe(prospect))
-    if found.needs_green and found.decision is not PlanDecision.DONE:
+    elif preview.busy:
+        lines.append(f"{_describe_excluded_deployment(preview)}.")
+    step_prefix = f"{step_text(plan.step, nodes)}. " if plan.step else ""
+    lines.append(f"{HEADS[plan.decision]}: {step_prefix}{plan.sentence}")
+    if not preview.safe:
+        lines.append(_describe_unsafe_plan(preview))
+    if plan.needs_green and plan.decision is not PlanDecision.DONE:
         lines.append("The quorum needs green now, so a rollback moves votes back to blue first.")
-    if prospect.irreversible and prospect.goal is Colour.GREEN:
-        lines.append(_no_way_back(prospect))
-    elif prospect.bake_minutes and prospect.goal is Colour.GREEN:
-        lines.append(risk_of_baking(prospect.bake_minutes))
+    if preview.irreversible and preview.goal is Colour.GREEN:
+        lines.append(_describe_rollback_limit(preview))
+    elif preview.bake_minutes and preview.goal is Colour.GREEN:
+        lines.append(risk_of_baking(preview.bake_minutes))
     return lines
 
 
-def _no_way_back(prospect: PlanPreview) -> str:
-    """From which step on an irreversible deployment cannot be undone."""
-    blue = {node.address for node in prospect.observation.nodes if node.colour is Colour.BLUE}
-    rows = enumerate(prospect.plan.path)
-    last = next((at for at, row in rows if row.voters and not blue & set(row.voters)), None)
-    if last == 0:
+def _describe_rollback_limit(preview: PlanPreview) -> str:
+    """Describe the step after which an irreversible deployment can't be rolled back."""
+    blue = {node.address for node in preview.observation.nodes if node.colour is Colour.BLUE}
+    rows = enumerate(preview.plan.path)
+    first_without_blue = next(
+        (index for index, row in rows if row.voters and not blue & set(row.voters)), None
+    )
+    if first_without_blue == 0:
         return (
             "The last old voter has been removed, so this deployment can no longer be rolled back."
         )
-    when = "the last old voter is removed" + (f" (step {last})" if last else "")
+    when = "the last old voter is removed" + (
+        f" (step {first_without_blue})" if first_without_blue else ""
+    )
     return f"This deployment cannot be rolled back once {when}."
 
 
-def _why_imagined(prospect: PlanPreview) -> str:
-    if prospect.deployment:
+def _explain_assumed_tasks(preview: PlanPreview) -> str:
+    if preview.deployment:
         return "There are no green tasks yet"
-    return _busy(prospect) if prospect.busy else "No deployment is in progress"
-
-
-def _busy(prospect: PlanPreview) -> str:
-    """Explain that without a deployment's id every task counts as blue."""
     return (
-        f"Deployment {prospect.busy} is in progress, but is not included here (to include it, "
-        f"pass --deployment={prospect.busy})"  # an id of ECS may begin with a hyphen
+        _describe_excluded_deployment(preview) if preview.busy else "No deployment is in progress"
     )
 
 
-def _unsafe(prospect: PlanPreview) -> str:
-    home = prospect.outlook is PredictedOutcome.TURNS_BACK
-    if prospect.plan.decision is PlanDecision.BLOCKED:
-        then = "roll back to blue" if home else "stop here and require manual action"
-        return f"No step is safe. A running handover would {then}."
-    seconds = prospect.policy.settle_deadline_seconds
-    then = f" for {seconds:g} s, then roll back to blue" if home else ""
-    return f"No step is safe until this is resolved. A running handover would wait{then}."
+def _describe_excluded_deployment(preview: PlanPreview) -> str:
+    """Point out a running deployment that the plan ignores. Without its ID, every task counts as
+    blue."""
+    return (
+        f"Deployment {preview.busy} is in progress, but is not included here (to include it, "
+        f"pass --deployment={preview.busy})"  # an id of ECS may begin with a hyphen
+    )
 
 
-def _nodes(prospect: PlanPreview) -> tuple[NodeRow, ...]:
-    seen = prospect.observation
-    green = not prospect.imagined and any(node.colour is Colour.GREEN for node in seen.nodes)
-    deploying = green or bool(prospect.deployment or prospect.busy)
-    return node_rows(seen, prospect.policy, deploying=deploying)
+def _describe_unsafe_plan(preview: PlanPreview) -> str:
+    rolls_back = preview.outlook is PredictedOutcome.TURNS_BACK
+    if preview.plan.decision is PlanDecision.BLOCKED:
+        consequence = "roll back to blue" if rolls_back else "stop here and require manual action"
+        return f"No step is safe. A running handover would {consequence}."
+    seconds = preview.policy.settle_deadline_seconds
+    consequence = f" for {seconds:g} s, then roll back to blue" if rolls_back else ""
+    return f"No step is safe until this is resolved. A running handover would wait{consequence}."
 
 
-def _facts(prospect: PlanPreview, nodes: Nodes) -> list[tuple[str, str]]:
-    found, policy = prospect.plan, prospect.policy
+def _nodes(preview: PlanPreview) -> tuple[NodeRow, ...]:
+    observation = preview.observation
+    has_green_tasks = not preview.imagined and any(
+        node.colour is Colour.GREEN for node in observation.nodes
+    )
+    deploying = has_green_tasks or bool(preview.deployment or preview.busy)
+    return node_rows(observation, preview.policy, deploying=deploying)
+
+
+def _build_detail_rows(preview: PlanPreview, nodes: Nodes) -> list[tuple[str, str]]:
+    """Build the (label, text) rows above the node table. Rows with empty text aren't printed."""
+    plan, policy = preview.plan, preview.policy
     return [
-        ("nodes", count_line(prospect.observation, prospect.imagined)),
-        ("for", f"deployment {prospect.deployment}" if prospect.deployment else ""),
-        ("limited", _limited(prospect, nodes)),
-        ("goal", _goal(prospect, nodes)),
+        ("nodes", count_line(preview.observation, preview.imagined)),
+        ("for", f"deployment {preview.deployment}" if preview.deployment else ""),
+        ("limited", _describe_limited_nodes(preview, nodes)),
+        ("goal", _describe_goal(preview, nodes)),
         (
             "policy",
             f"tolerance {policy.tolerance}, at least {counted(policy.minimum_voters, 'voter')}; "
-            f"{prospect.dialect.name} dialect"
-            + ("" if prospect.dialect.learners_at_a_time else _NO_LEARNERS)
+            f"{preview.dialect.name} dialect"
+            + ("" if preview.dialect.learners_at_a_time else _NO_LEARNERS)
             + ("; pause before the quorum needs green" if policy.bake_before_majority else ""),
         ),
-        ("locks", _COVERS[found.cover] if len(found.path) > 1 else ""),
+        ("locks", _LOCK_COVER_DESCRIPTIONS[plan.cover] if len(plan.path) > 1 else ""),
     ]
 
 
-def goal_of(prospect: PlanPreview) -> str:
-    """The handover in one sentence: who gets the votes, in how many steps, and how safe that is."""
-    return _goal(prospect, Nodes(prospect.observation))
+def goal_of(preview: PlanPreview) -> str:
+    """Summarize in one sentence which colour gets the votes, in how many steps, and how safely."""
+    return _describe_goal(preview, Nodes(preview.observation))
 
 
-def _limited(prospect: PlanPreview, nodes: Nodes) -> str:
-    """The nodes that can do less than the others."""
-    some = limited_nodes(prospect.observation)
-    if not some:
+def _describe_limited_nodes(preview: PlanPreview, nodes: Nodes) -> str:
+    """Describe the nodes that support only some membership changes, or return an empty string."""
+    addresses = limited_nodes(preview.observation)
+    if not addresses:
         return ""
     return (
-        f"{nodes.group(some, {})} can add and promote members, but cannot remove them or transfer "
+        f"{nodes.group(addresses, {})} can add and promote members, but cannot remove them or transfer "
         "leadership"
     )
 
 
-def _goal(prospect: PlanPreview, nodes: Nodes) -> str:
-    rows = prospect.plan.path
-    text = f"move the votes to {prospect.goal}"
+def _describe_goal(preview: PlanPreview, nodes: Nodes) -> str:
+    """Describe the handover's goal and, if it has steps, their number, the lowest tolerance and the
+    leader changes."""
+    rows = preview.plan.path
+    text = f"move the votes to {preview.goal}"
     if len(rows) < 2:
         return text
-    seen = prospect.observation
-    mine = {node.address for node in seen.nodes if node.colour is prospect.goal}
-    if others := set(rows[-1].voters) - mine:
-        text += f" (keeping {nodes.group(others, {})}, which no other node can remove)"
-    moves = sum(a.leader != b.leader for a, b in pairwise(rows))
-    lowest = min(row.tolerance for row in rows)
-    moved = {0: "no leader change", 1: "leadership moves once"}
-    leader = moved.get(moves, f"leadership moves {moves} times")
-    for at, row in enumerate(rows):
+    observation = preview.observation
+    goal_addresses = {node.address for node in observation.nodes if node.colour is preview.goal}
+    if retained_voters := set(rows[-1].voters) - goal_addresses:
+        text += f" (keeping {nodes.group(retained_voters, {})}, which no other node can remove)"
+    leader_changes = sum(before.leader != after.leader for before, after in pairwise(rows))
+    min_tolerance = min(row.tolerance for row in rows)
+    wordings = {0: "no leader change", 1: "leadership moves once"}
+    leader_note = wordings.get(leader_changes, f"leadership moves {leader_changes} times")
+    for index, row in enumerate(rows):
         if row.step and row.step.kind is StepKind.END:
-            leader = (
-                f"leadership cannot be transferred, so step {at} stops the leader's task and "
+            leader_note = (
+                f"leadership cannot be transferred, so step {index} stops the leader's task and "
                 "writes pause for one election"
             )
-    return f"{text} in {counted(len(rows) - 1, 'step')}; minimum fault tolerance {lowest}; {leader}"
+    return f"{text} in {counted(len(rows) - 1, 'step')}; minimum fault tolerance {min_tolerance}; {leader_note}"
 
 
-def _changes(prospect: PlanPreview, width: int) -> list[str]:
-    lines = ["What the deployment does, and the API calls it makes"] if prospect.changes else []
-    for change in prospect.changes:
+def _format_changes(preview: PlanPreview, width: int) -> list[str]:
+    lines = ["What the deployment does, and the API calls it makes"] if preview.changes else []
+    for change in preview.changes:
         lines.append(f"  {change.does}{change.only_if and f', if {change.only_if}'}")
         lines += labelled("", " ".join(change.calls), width)
     return lines
 
 
-def _wrapped(prospect: PlanPreview, width: int) -> list[str]:
-    """The last lines: whether the loss of one node can cost the quorum, and whether the other
-    colour may stop."""
-    lost = [
-        at
-        for at, deaths in enumerate(prospect.forecast)
-        if any(death.outlook is PredictedOutcome.QUORUM_LOST for death in deaths)
+def _wrapped(preview: PlanPreview, width: int) -> list[str]:
+    """Report whether a single failure could lose the quorum, and whether the other colour's tasks
+    can stop after the handover."""
+    risky_steps = [
+        index
+        for index, losses in enumerate(preview.forecast)
+        if any(loss.outlook is PredictedOutcome.QUORUM_LOST for loss in losses)
     ]
-    if lost:
-        text = f"A single node failure would lose the quorum at {_steps(lost)}."
+    if risky_steps:
+        text = (
+            f"A single node failure would lose the quorum at {_format_step_numbers(risky_steps)}."
+        )
     else:
         text = "The quorum survives a single node failure at every step."
     texts = [text]
-    if prospect.ending is not None:
-        other = Colour.BLUE if prospect.goal is Colour.GREEN else Colour.GREEN
-        texts.append(f"Can the {other} tasks stop afterwards? {prospect.ending.sentence}")
+    if preview.ending is not None:
+        other_colour = Colour.BLUE if preview.goal is Colour.GREEN else Colour.GREEN
+        texts.append(f"Can the {other_colour} tasks stop afterwards? {preview.ending.sentence}")
     return [line for text in texts for line in wrap_with_prefix("", text, width)]
 
 
-def _steps(rows: Sequence[int]) -> str:
-    named = ", ".join(str(at) for at in rows)
-    return f"step{'' if len(rows) == 1 else 's'} {named}"
+def _format_step_numbers(indexes: Sequence[int]) -> str:
+    numbers = ", ".join(str(index) for index in indexes)
+    return f"step{'' if len(indexes) == 1 else 's'} {numbers}"
 
 
 def labelled(name: str, text: str, width: int) -> list[str]:
-    """``text`` after ``name``, folded. Long words stay whole."""
+    """Wrap ``text`` beside the label ``name``. Empty text gives no lines."""
     return wrap_with_prefix(f"{name:<8}", text, width)

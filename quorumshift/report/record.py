@@ -1,4 +1,10 @@
-"""Renders an execution as a JSON record and as text, and its timeline entries as lines."""
+"""Builds and formats an execution's *record*, the JSON summary that commands such as ``history``
+print.
+
+A ``document`` parameter here is such a record. Its ``ending`` is the ``ExecutionResult``, and
+``nodeByNode`` holds a rolling deployment's progress. A deployment that ``restores`` is itself a
+return to the good version. This module also formats single timeline entries.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +44,6 @@ HEADS = {
     ExecutionResult.STOPPED: "Stopped",
     ExecutionResult.TIMED_OUT: "Timed out",
 }
-"""The heading for each result."""
 _REMARKS = {
     ExecutionResult.REFUSED: "nothing was changed",
     ExecutionResult.SKIPPED: "nothing was changed",
@@ -47,7 +52,7 @@ _REMARKS = {
         "the deployment's result is unknown, so check its status",
     ),
 }
-_WORDS = {"error": "ERROR"}
+_KIND_LABELS = {"error": "ERROR"}
 _STATUS = {
     "ABORTED": "was stopped manually",
     "TIMED_OUT": "timed out",
@@ -55,17 +60,19 @@ _STATUS = {
 }
 
 
-def worth_a_line(told: Iterable[TimelineEntry]) -> list[TimelineEntry]:
-    """Select the entries that the operator wants to read. The record itself shows the result."""
+def worth_a_line(entries: Iterable[TimelineEntry]) -> list[TimelineEntry]:
+    """Drop the entries for quiet states, and for the execution's end, which the record already
+    shows."""
     return [
         entry
-        for entry in told
+        for entry in entries
         if entry.kind != "end" and not (entry.kind == "state" and is_quiet(entry.text))
     ]
 
 
 def is_quiet(state: str) -> bool:
-    """Whether reports leave a state out. States of another version are shown."""
+    """Whether reports omit this state, as they do waits and branches. Unknown states, from another
+    release, are shown."""
     return state in STATES and STATES[state].quiet
 
 
@@ -75,8 +82,7 @@ def line(entry: TimelineEntry) -> str:
 
 
 def word(entry: TimelineEntry) -> str:
-    """Return the label of an entry's kind."""
-    return _WORDS.get(entry.kind, entry.kind)
+    return _KIND_LABELS.get(entry.kind, entry.kind)
 
 
 def clock(seconds: float) -> str:
@@ -92,14 +98,18 @@ def moment(at: float) -> str:
 
 
 def title(document: Document, heading: str = "") -> str:
-    """How an execution ended, in a few words, with the name of its error
-    (docs/reference/troubleshooting.md).
-    ``heading``: replaces the default first words."""
-    ended = ExecutionResult(document["ending"])
-    remark = _REMARKS.get(ended)
-    if ended in (ExecutionResult.REFUSED, ExecutionResult.SKIPPED) and document.get("ranPreDeploy"):
+    """Format the result as a heading, followed in parentheses by the error name and what the result
+    means for the service.
+
+    ``heading`` overrides the default. docs/reference/troubleshooting.md lists the error names.
+    """
+    result = ExecutionResult(document["ending"])
+    remark = _REMARKS.get(result)
+    if result in (ExecutionResult.REFUSED, ExecutionResult.SKIPPED) and document.get(
+        "ranPreDeploy"
+    ):
         remark = f"nothing was deployed, but {PRE_DEPLOY_REMAINS}"
-    if ended is ExecutionResult.REFUSED and document.get("replaces"):
+    if result is ExecutionResult.REFUSED and document.get("replaces"):
         remark = f"deployment {document['replaces']} had already been preempted"
     if get_mapping(document, "nodeByNode").get("held"):
         remark = "the voters stay locked"
@@ -108,47 +118,57 @@ def title(document: Document, heading: str = "") -> str:
 
 
 def head(document: Document) -> str:
-    """How an execution ended, in a word or two. A rolling deployment has three more ends."""
-    ended, rolling = ExecutionResult(document["ending"]), get_mapping(document, "nodeByNode")
-    if ended is ExecutionResult.DEPLOYED and rolling.get("restores"):
+    """Describe the result in a word or two. Only rolling deployments are restored, superseded or
+    held."""
+    result, rolling = ExecutionResult(document["ending"]), get_mapping(document, "nodeByNode")
+    if result is ExecutionResult.DEPLOYED and rolling.get("restores"):
         return "Restored"
-    if ended is ExecutionResult.ROLLED_BACK and rolling.get("superseded"):
+    if result is ExecutionResult.ROLLED_BACK and rolling.get("superseded"):
         return "Superseded"
-    return "Held" if rolling.get("held") else HEADS[ended]
+    return "Held" if rolling.get("held") else HEADS[result]
 
 
 def titled(document: Document) -> str:
     """Return the title with what was deployed and, after a rollback, what is running again."""
-    about = arn_suffix(get_mapping(document, "revision").get("to")) or what(document["request"])
-    return title(document, document.get("summary") or f"{head(document)}: {about}")
+    target = arn_suffix(get_mapping(document, "revision").get("to")) or what(document["request"])
+    return title(document, document.get("summary") or f"{head(document)}: {target}")
 
 
-def _summary(document: Document, state: DeployState) -> str:
-    """Return a record's heading, or nothing if its new revision describes it well enough."""
+def _build_summary(document: Document, state: DeployState) -> str:
+    """Build a heading that names the versions, for a restore, a rollback, a hold or several
+    services.
+
+    Otherwise return an empty string, and the title shows the new revision.
+    """
     heading, rolling = head(document), get_mapping(document, "nodeByNode")
-    names, ended = view_of(state.data).versions(state), document["ending"]
+    names, result = view_of(state.data).versions(state), document["ending"]
     was_replaced = rolling.get("superseded") or REPLACED in (
         document["error"],
         get_mapping(get_mapping(state.data, "observation"), "meaning").get("error"),
     )
     if state.restores:
-        is_done = ended == ExecutionResult.DEPLOYED and not state.outcome.left_out
+        is_done = result == ExecutionResult.DEPLOYED and not state.outcome.left_out
         return f"{heading}: {'' if is_done else 'unfinished rollback to '}{names.old}"
-    went_on = ended == ExecutionResult.DEPLOYED or (state.stop and state.stop.unstoppable)
-    went_on = went_on or get_mapping(state.data, "stop").get("progress") == "succeeded"
+    ran_to_completion = result == ExecutionResult.DEPLOYED or (
+        state.stop and state.stop.unstoppable
+    )
+    ran_to_completion = (
+        ran_to_completion or get_mapping(state.data, "stop").get("progress") == "succeeded"
+    )
     no_rollback = state.stop and state.stop.no_rollback and not state.rollback.undo
-    only_stops = no_rollback or (state.stop and state.stop.nothing_to_undo)
-    only_stops = only_stops and ended != ExecutionResult.ROLLED_BACK
-    if state.stop and not (was_replaced or went_on or only_stops):
+    stopped_without_rollback = no_rollback or (state.stop and state.stop.nothing_to_undo)
+    stopped_without_rollback = stopped_without_rollback and result != ExecutionResult.ROLLED_BACK
+    if state.stop and not (was_replaced or ran_to_completion or stopped_without_rollback):
         verbs = {ExecutionResult.ROLLED_BACK: heading, ExecutionResult.RUNNING: "Rolling back"}
-        return names.rollback_title(verbs.get(ended, f"{heading} while rolling back"), state)
-    # The first service's revision would seem to blame that node.
+        return names.rollback_title(verbs.get(result, f"{heading} while rolling back"), state)
+    # The default heading shows the first service's revision, which would seem to blame that node.
     needs_image = state.outcome.held or len(state.deployment.services) > 1
     return f"{heading}: {names.new}" if needs_image else ""
 
 
 def shown_cause(document: Document, cause: str) -> str:
-    """Return the cause to print below a record's title."""
+    """Return the cause to print below the title. After a rollback, omit a digest that would be
+    repeated."""
     is_rolled_back = head(document) == HEADS[ExecutionResult.ROLLED_BACK]
     return without_repeated_digest(cause) if is_rolled_back else cause
 
@@ -167,48 +187,51 @@ def as_text(document: Document) -> str:
     return "\n".join(lines)
 
 
-def failure_of(execution: Execution, place: Position) -> Failure:
+def failure_of(execution: Execution, position: Position) -> Failure:
     """Return the failure that the execution stored. If it stored none (an earlier release ran it,
     or it was ended from outside), build one from what Step Functions reports."""
     with contextlib.suppress(ValueError):
-        stored = from_json(Failure, get_mapping(place.document, "outcome").get("failure"))
+        stored = from_json(Failure, get_mapping(position.document, "outcome").get("failure"))
         if stored.text() == execution.cause:  # otherwise it was redriven, or failed again later
             return stored
     cause = execution.cause
     if not cause and execution.status in _STATUS:
         cause = f"the execution {_STATUS[execution.status]}"
-    if place.state == SKIPPED:
-        cause = str(place.document.get("skipped") or "another deployment was in progress")
-    command = first_command(execution.error, execution.name, DeployState.read(place.document))
+    if position.state == SKIPPED:
+        cause = str(position.document.get("skipped") or "another deployment was in progress")
+    command = first_command(execution.error, execution.name, DeployState.read(position.document))
     return Failure(execution.error, cause, command=command)
 
 
-def next_command(execution: Execution, place: Position) -> Command:
+def next_command(execution: Execution, position: Position) -> Command:
     """Choose the command that the operator most likely needs next."""
-    result, state = ending(execution.status, place), DeployState.read(place.document)
-    view = view_of(place.document)
+    result, state = ending(execution.status, position), DeployState.read(position.document)
+    view = view_of(position.document)
     if result is ExecutionResult.RUNNING:
         if view.waits_for_approval():
-            then = "held" if state.deployment.held_if_bad else "rolled back"
-            return Command("quorumshift approve", f"if rejected, the deployment is {then}")
-        if "rollback" in place.document or state.restores:
+            rejection_result = "held" if state.deployment.held_if_bad else "rolled back"
+            return Command(
+                "quorumshift approve", f"if rejected, the deployment is {rejection_result}"
+            )
+        if "rollback" in position.document or state.restores:
             return Command("quorumshift status", "check the rollback's progress")
         stop = f"quorumshift stop {execution.name}"
         return Command(stop, "roll back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
         return STATUS
-    return failure_of(execution, place).command
+    return failure_of(execution, position).command
 
 
 def facts(document: Document) -> dict[str, str]:
-    """What a record says about its deployment: name → text."""
+    """Map a label to the display text of each detail in a record, omitting those that don't
+    apply."""
     request, revision = document["request"], get_mapping(document, "revision")
     rolling = get_mapping(document, "nodeByNode")
-    override, stop = request.get("overrideFreeze"), stop_request(document)
+    override_reason, stop = request.get("overrideFreeze"), stop_request(document)
     # Up to 0.6.0, executions didn't record whether there was a freeze. Keep an operator's reason.
-    overrode = document.get("overrodeFreeze", override not in AUTOMATIC_OVERRIDES)
+    overrode_freeze = document.get("overrodeFreeze", override_reason not in AUTOMATIC_OVERRIDES)
     image = str(revision.get("image") or "")
-    is_in_title = shows_digest_of(document.get("summary", ""), image)
+    is_digest_in_title = shows_digest_of(document.get("summary", ""), image)
     ignored = ", ".join(document.get("ignoredAlarms") or ())
     rows = {
         "request": what(request),
@@ -216,12 +239,14 @@ def facts(document: Document) -> dict[str, str]:
         "comment": request.get("description"),
         "stopped by": stop and stop.by,
         "reason": stop and stop.reason,
-        "freeze": overrode and override and f"overridden: {override}",
+        "freeze": overrode_freeze and override_reason and f"overridden: {override_reason}",
         "alarms": ignored and f"ignored: {ignored}",
         "replaces": document.get("replaces"),
         "from": arn_suffix(revision.get("from")),
         "to": arn_suffix(revision.get("to")),
-        "image": "" if is_in_title and (document["cause"] or rolling.get("restores")) else image,
+        "image": ""
+        if is_digest_in_title and (document["cause"] or rolling.get("restores"))
+        else image,
         "traffic": view_of(document).request().get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
@@ -235,19 +260,22 @@ def facts(document: Document) -> dict[str, str]:
     return {name: str(text) for name, text in rows.items() if text}
 
 
-def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
-    """An execution as JSON values: what it deploys, and how far it got. ``now``: epoch seconds."""
-    document, view = place.document, view_of(place.document)
+def record(execution: Execution, position: Position, now: float) -> dict[str, Any]:
+    """Summarize what an execution deploys and how far it got, as JSON values.
+
+    ``now``, in epoch seconds, is used for the duration of an execution that's still running.
+    """
+    document, view = position.document, view_of(position.document)
     state = DeployState.read(document)
     end = now if execution.stopped is None else execution.stopped
-    found = {
+    fields = {
         "execution": execution.name,
         "executionArn": execution.id,
-        "ending": ending(execution.status, place).value,
+        "ending": ending(execution.status, position).value,
         "status": execution.status,
-        "state": place.state,
+        "state": position.state,
         "error": execution.error,
-        "cause": failure_of(execution, place).text(),
+        "cause": failure_of(execution, position).text(),
         "request": dict(get_mapping(document, "request") or execution.request),
         "revision": dict(get_mapping(document, "revision")) or None,
         "replaces": state.preempted or None,
@@ -257,18 +285,19 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
         "checks": [dict(check) for check in checks(document)],
         "started": moment(execution.started),
         "seconds": round(end - execution.started, 1),
-        "next": next_command(execution, place).line,
+        "next": next_command(execution, position).line,
         **({"ignoredAlarms": list(state.ignored_alarms)} if state.ignored_alarms else {}),
         **({"ranPreDeploy": True} if state.may_have_run_pre_deploy else {}),
         **({"overrodeFreeze": document["overrodeFreeze"]} if "overrodeFreeze" in document else {}),
-        **view.progress(execution, place),
+        **view.progress(execution, position),
     }
-    summary = _summary(found, state)
-    return found | {"summary": summary} if summary else found
+    summary = _build_summary(fields, state)
+    return fields | {"summary": summary} if summary else fields
 
 
 def what(request: Document) -> str:
-    """What a request asks for, in a few words. It may be the raw input or the checked request."""
+    """Describe in a few words what a request deploys. Accepts the raw input or the validated
+    request."""
     if request.get("follow"):
         return FOLLOWS
     if request.get("restart"):

@@ -1,5 +1,10 @@
-"""The three answers with which ``status`` begins: is there a quorum, how many more nodes may fail,
-and what to type now. Text and JSON both take them from here."""
+"""Answers the three questions at the top of ``quorumshift status``: is there a quorum, how many
+more nodes can fail, and what should the operator do next?
+
+Both the text and the JSON output use these answers. ``status`` is the command's JSON object, in
+which ``cluster`` is the health verdict and ``gaps`` lists the reasons why the quorum is
+unprotected.
+"""
 
 from __future__ import annotations
 
@@ -19,71 +24,78 @@ from quorumshift.report.execution_data import is_declared
 Status = Mapping[str, Any]
 
 
-def answers(found: Status) -> dict[str, Any]:
-    """Return the keys ``quorum``, ``tolerance``, ``next`` and ``nextCommand`` of a status."""
-    evidence = get_mapping(get_mapping(found, "cluster"), "evidence")
+def answers(status: Status) -> dict[str, Any]:
+    """Compute the ``quorum``, ``tolerance``, ``next`` and ``nextCommand`` keys of a status.
+
+    ``quorum`` is ``None`` if it's unknown. Advice that's already in ``status`` takes precedence.
+    """
+    evidence = get_mapping(get_mapping(status, "cluster"), "evidence")
     tolerance, quorum = evidence.get("tolerance"), None
-    if found.get("quorum") is False or any(
-        gap["code"] == QUORUM_LOST for gap in found.get("gaps", ())
+    if status.get("quorum") is False or any(
+        gap["code"] == QUORUM_LOST for gap in status.get("gaps", ())
     ):
         quorum = False
     elif evidence.get("leader") and isinstance(tolerance, int) and tolerance >= 0:
         quorum = True
-    advice = found.get("next") or _next(found, quorum)
+    advice = status.get("next") or _choose_advice(status, quorum)
     return {
         "quorum": quorum,
         "tolerance": tolerance if quorum else None,
         "next": advice,
-        "nextCommand": found.get("nextCommand", command_in(advice)),
+        "nextCommand": status.get("nextCommand", command_in(advice)),
     }
 
 
 def command_in(advice: str) -> str | None:
-    """The first command that a piece of advice names."""
-    found = re.search(r"`((?:quorumshift|aws elbv2) [^`]+)`", advice)
-    return found[1] if found else None
+    """Return the first ``quorumshift`` or ``aws elbv2`` command in backticks, if there is one."""
+    match = re.search(r"`((?:quorumshift|aws elbv2) [^`]+)`", advice)
+    return match[1] if match else None
 
 
-def answer_rows(found: Status) -> list[tuple[str, str]]:
-    """The same as labelled lines."""
-    said, evidence = answers(found), get_mapping(get_mapping(found, "cluster"), "evidence")
+def answer_rows(status: Status) -> list[tuple[str, str]]:
+    """Format the three answers as (label, text) rows, below any notice that the guard is unlocked,
+    paused or only observing."""
+    summary, evidence = answers(status), get_mapping(get_mapping(status, "cluster"), "evidence")
     healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
     if is_declared(evidence):
-        whole = found["cluster"]["decision"] == Decision.PROCEED
+        is_healthy = status["cluster"]["decision"] == Decision.PROCEED
         quorum = f"unknown for this server type: {nodes_are(healthy)} ready"
         tolerance = (
-            f"unknown; {'one node can be restarted' if whole else 'do NOT stop another node'}"
+            f"unknown; {'one node can be restarted' if is_healthy else 'do NOT stop another node'}"
         )
-    elif said["quorum"]:
+    elif summary["quorum"]:
         quorum = f"OK: {healthy} of {voters} voters healthy ({evidence['quorum']} required)"
         spare = {0: "NO more nodes", 1: "1 more node"}.get(
-            n := said["tolerance"], f"{n} more nodes"
+            n := summary["tolerance"], f"{n} more nodes"
         )
         tolerance = f"{spare} can fail without losing quorum"
-    elif said["quorum"] is False:
+    elif summary["quorum"] is False:
         quorum, tolerance = "LOST: the cluster cannot accept writes", "none"
     else:
         why = "no leader is confirmed" if evidence else "cannot read the cluster's state"
         quorum, tolerance = f"unknown: {why}", "unknown"
-    unlock = from_json(Unlock, found["unlock"]).text if found.get("unlock") else ""
-    rows = [("quorum", quorum), ("tolerance", tolerance), ("next", said["next"])]
-    if found.get("observeOnly"):
+    unlock = from_json(Unlock, status["unlock"]).text if status.get("unlock") else ""
+    rows = [("quorum", quorum), ("tolerance", tolerance), ("next", summary["next"])]
+    if status.get("observeOnly"):
         rows.insert(0, ("guard", NOT_GUARDED))
-    if paused := found.get("paused"):
-        rows.insert(0, ("paused", f"{paused} has paused the deployment."))
+    if paused_by := status.get("paused"):
+        rows.insert(0, ("paused", f"{paused_by} has paused the deployment."))
     return [("unlocked", unlock), *rows] if unlock else rows
 
 
-def advice_to_follow(found: Status) -> str:
+def advice_to_follow(status: Status) -> str:
     """Return the advice for a running execution that doesn't need a command from the operator."""
-    return f"{_advice_while_deploying(found)}; follow the deployment with `quorumshift watch`"
+    return f"{_advise_while_deploying(status)}; follow the deployment with `quorumshift watch`"
 
 
-def _advice_while_deploying(found: Status) -> str:
-    """Point out any voter that is down. A single poll can't tell a restart from a failure."""
-    cluster = get_mapping(found, "cluster")
+def _advise_while_deploying(status: Status) -> str:
+    """Advise checking the logs of any voter that stays down during a deployment.
+
+    The advice is conditional because a single poll can't tell a restart from a failure.
+    """
+    cluster = get_mapping(status, "cluster")
     evidence = get_mapping(cluster, "evidence")
-    names = {node["address"]: node.get("stableName") for node in found.get("nodes") or ()}
+    names = {node["address"]: node.get("stableName") for node in status.get("nodes") or ()}
     down = sorted(names.get(address) or address for address in evidence.get("unhealthy") or ())
     if down:
         condition = "it doesn't recover" if len(down) == 1 else "they don't recover"
@@ -96,31 +108,31 @@ def _advice_while_deploying(found: Status) -> str:
     return "nothing to do"
 
 
-def _next(found: Status, quorum: bool | None) -> str:
-    """The most urgent thing first."""
-    execution, deployment = get_mapping(found, "execution"), get_mapping(found, "deployment")
-    if found["cluster"] is None:
+def _choose_advice(status: Status, quorum: bool | None) -> str:
+    """Choose what the operator should do next, checking the most urgent conditions first."""
+    execution, deployment = get_mapping(status, "execution"), get_mapping(status, "deployment")
+    if status["cluster"] is None:
         return "run `quorumshift doctor`"
     if quorum is False:
         return RECOVER_ADVICE
-    if get_mapping(found, "misrouted").get("code") == MISROUTED:
-        return str(found["misrouted"]["fix"])
-    if found.get("hold") and not execution:
-        return str(found["hold"]["ways"])
+    if get_mapping(status, "misrouted").get("code") == MISROUTED:
+        return str(status["misrouted"]["fix"])
+    if status.get("hold") and not execution:
+        return str(status["hold"]["ways"])
     if deployment.get("waits"):
         return "run `quorumshift approve` or `quorumshift reject`"
-    if found.get("repair") and not found.get("gaps"):
-        return str(found["repair"])
+    if status.get("repair") and not status.get("gaps"):
+        return str(status["repair"])
     if execution:
-        return advice_to_follow(found)
-    if found.get("gaps"):
-        return str(found["gaps"][0]["fix"])
+        return advice_to_follow(status)
+    if status.get("gaps"):
+        return str(status["gaps"][0]["fix"])
     if deployment:
-        return f"{_advice_while_deploying(found)}; a deployment is in progress"
-    if found["cluster"].get("decision") != Decision.PROCEED:
+        return f"{_advise_while_deploying(status)}; a deployment is in progress"
+    if status["cluster"].get("decision") != Decision.PROCEED:
         return "run `quorumshift verify`, and do not deploy until it passes"
-    if found.get("misrouted"):  # only the test listener is wrong
-        return str(found["misrouted"]["fix"])
-    if get_mapping(found, "due").get("rule"):
+    if status.get("misrouted"):  # only the test listener is wrong
+        return str(status["misrouted"]["fix"])
+    if get_mapping(status, "due").get("rule"):
         return "some nodes must be replaced (see `due` below)"
-    return "read `risk` below before you deploy" if found.get("risk") else "nothing"
+    return "read `risk` below before you deploy" if status.get("risk") else "nothing"

@@ -1,4 +1,4 @@
-"""Lays out a table so that it fits, and cuts no cell."""
+"""Fits a table into a given width without truncating any cell."""
 
 from __future__ import annotations
 
@@ -11,15 +11,17 @@ _GAP = "  "
 
 
 def stacked(rows: Sequence[Sequence[str]], width: int) -> list[list[str]]:
-    """Return the lines of each row. Columns beyond ``width`` go on in further, indented lines."""
+    """Align the columns, and return a list of lines for each row. Columns that don't fit in
+    ``width`` continue on indented lines."""
     escaped = [[one_line(cell) for cell in row] for row in rows]
-    sizes = [max(map(length, column)) for column in zip(*escaped, strict=True)]
-    return [_lines(row, sizes, width) for row in escaped]
+    column_widths = [max(map(length, column)) for column in zip(*escaped, strict=True)]
+    return [_lines(row, column_widths, width) for row in escaped]
 
 
-def _lines(row: Sequence[str], sizes: Sequence[int], width: int) -> list[str]:
+def _lines(row: Sequence[str], column_widths: Sequence[int], width: int) -> list[str]:
+    """Pad a row's cells to their column widths, starting a new line when a cell doesn't fit."""
     first, *others = (
-        cell + " " * (size - length(cell)) for cell, size in zip(row, sizes, strict=True)
+        cell + " " * (size - length(cell)) for cell, size in zip(row, column_widths, strict=True)
     )
     lines = [first]
     for cell in others:

@@ -20,14 +20,21 @@ BAR = 40
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """A picture whose text cannot send commands to the terminal. Rich passes on control characters
-    in a text, so they are removed here. Rich's own control codes and styles stay."""
+    """Wraps a Rich renderable so that its text can't send commands to the terminal.
+
+    Rich passes control characters in text through, so they're escaped here. Rich's own control
+    codes and styles are kept.
+    """
 
     picture: RenderableType
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
-        for one in console.render(self.picture, options):
-            yield one if one.control else Segment(escape_control_characters(one.text), one.style)
+        for segment in console.render(self.picture, options):
+            yield (
+                segment
+                if segment.control
+                else Segment(escape_control_characters(segment.text), segment.style)
+            )
 
 
 def can_draw(stream: TextIO) -> bool:
@@ -40,10 +47,10 @@ def can_draw(stream: TextIO) -> bool:
 def canvas(
     stream: TextIO, picture: Callable[[], RenderableType], *, screen: bool = False
 ) -> Iterator[Callable[[], None]]:
-    """Draw ``picture`` four times a second, and whenever the returned function is called. The last
-    one stays on the terminal.
+    """Redraw ``picture()`` in place four times a second, and whenever the yielded function is
+    called. The final picture stays on the terminal.
 
-    ``screen``: draw on the terminal's alternate screen, which survives a resize of the window.
+    With ``screen``, draw on the terminal's alternate screen, which survives a window resize.
     """
     console = Console(file=stream, markup=False, highlight=False, emoji=False)
     live = Live(
@@ -63,11 +70,11 @@ def canvas(
             console.print(Shown(picture()), crop=False)
 
 
-def traffic_bar(green: float) -> Text:
-    """Draw the traffic split so that it is readable without colours. ``green``: percent."""
-    filled = round(BAR * green / 100)
+def traffic_bar(green_percent: float) -> Text:
+    """Draw the traffic split as a bar that's readable even without colours."""
+    green_width = round(BAR * green_percent / 100)
     return Text.assemble(
-        ("█" * (BAR - filled), "blue"),
-        ("▒" * filled, "green"),
-        f"  blue {100 - green:g}%, green {green:g}%",
+        ("█" * (BAR - green_width), "blue"),
+        ("▒" * green_width, "green"),
+        f"  blue {100 - green_percent:g}%, green {green_percent:g}%",
     )

@@ -49,7 +49,7 @@ class TimelineEntry:
 
 @dataclass(frozen=True, slots=True)
 class Visit:
-    """One stay in a state.
+    """One period that the execution spent in a state.
 
     ``state``: its name.
     ``entered``: epoch seconds.
@@ -75,9 +75,9 @@ class Timeline:
         self.visits: list[Visit] = []
         self.entries: list[TimelineEntry] = []
         self.document: Mapping[str, Any] = {}
-        self._part = ""
+        self._base_chapter = ""
         self._stage = ""
-        self._told: dict[str, str] = {}
+        self._text_by_subject: dict[str, str] = {}
 
     @property
     def state(self) -> str:
@@ -86,49 +86,58 @@ class Timeline:
 
     @property
     def place(self) -> Position:
-        """Where the execution is."""
+        """The execution's current state and a copy of its data."""
         return Position(self.state, dict(self.document))
 
     @property
     def chapter(self) -> str:
-        """The chapter of the current state."""
-        staged = self._part == DEPLOYMENT and self._stage
-        return f"{DEPLOYMENT}: {self._stage}" if staged else self._part
+        """The heading under which new entries are grouped, such as ``Deployment: Install``."""
+        has_stage = self._base_chapter == DEPLOYMENT and self._stage
+        return f"{DEPLOYMENT}: {self._stage}" if has_stage else self._base_chapter
 
     def take(self, event: Event) -> list[TimelineEntry]:
         """Add one event, and return the new entries."""
         if event.type is EventType.FAILED and self.state in WAITS:
             return []  # the wait timed out or could not begin: the next poll follows anyway
         self._visit(event)
-        found = [
+        new_entries = [
             TimelineEntry(event.at, kind, " ".join(text.split()), data, self.chapter)
             for kind, text, data in self._read(event)
         ]
-        # A poll reports the steps that it has done. Its clock may differ from the history's.
-        since = self.entries[-1].at if self.entries else event.at
-        found = [
-            replace(one, at=min(max(one.data["at"], since), one.at)) if one.kind == "step" else one
-            for one in found
+        # Steps have their own timestamps, from a clock that may differ from the history's. Clamp
+        # each one between the previous entry and this event.
+        previous_at = self.entries[-1].at if self.entries else event.at
+        new_entries = [
+            replace(entry, at=min(max(entry.data["at"], previous_at), entry.at))
+            if entry.kind == "step"
+            else entry
+            for entry in new_entries
         ]
-        self.entries += found
-        return found
+        self.entries += new_entries
+        return new_entries
 
     def _visit(self, event: Event) -> None:
-        # Another version may have had other states; they belong to the chapter before.
+        """Record that a state was entered, was left or had a failed attempt, and update the
+        chapter."""
+        # An unknown state, from another release, stays in the previous state's chapter.
         if event.type in (EventType.ENTERED, EventType.LEFT) and event.state in STATES:
-            self._part = STATES[event.state].chapter
-        here = self.visits[-1] if self.visits else None
-        known = here is not None and here.state == event.state and here.left is None
-        if event.type is EventType.FAILED and here is not None:
-            self.visits[-1] = replace(here, failures=here.failures + 1)
+            self._base_chapter = STATES[event.state].chapter
+        last_visit = self.visits[-1] if self.visits else None
+        is_current_visit = (
+            last_visit is not None and last_visit.state == event.state and last_visit.left is None
+        )
+        if event.type is EventType.FAILED and last_visit is not None:
+            self.visits[-1] = replace(last_visit, failures=last_visit.failures + 1)
         # A redriven execution continues in the state where it had ended, whether it enters it again
         # or not (Step Functions Developer Guide, "Redriving executions").
-        if event.type in (EventType.ENTERED, EventType.LEFT) and not known:
+        if event.type in (EventType.ENTERED, EventType.LEFT) and not is_current_visit:
             self.visits.append(Visit(event.state, event.at))
         if event.type is EventType.LEFT:
             self.visits[-1] = replace(self.visits[-1], left=event.at)
 
     def _read(self, event: Event) -> Iterator[tuple[str, str, dict[str, Any]]]:
+        """Yield (kind, text, data) for each entry that the event causes, and store any state
+        output."""
         if event.type is EventType.ENTERED:
             yield "state", event.state, {"state": event.state}
         if event.type is EventType.FAILED:
@@ -144,10 +153,15 @@ class Timeline:
             yield from self._changes()
 
     def _changes(self) -> Iterator[tuple[str, str, dict[str, Any]]]:
+        """Yield (kind, text, data) for each fact in the execution's data that is new or has
+        changed.
+
+        Also remember the latest stage, which becomes part of the chapter's name.
+        """
         for finding in findings(self.document):
-            before = self._told.get(finding.about)
-            self._told[finding.about] = finding.text
-            if before == finding.text or (before is None and finding.quiet_at_first):
+            previous_text = self._text_by_subject.get(finding.about)
+            self._text_by_subject[finding.about] = finding.text
+            if previous_text == finding.text or (previous_text is None and finding.quiet_at_first):
                 continue
             if finding.kind == "stage":
                 self._stage = str(finding.data["name"])
@@ -157,19 +171,30 @@ class Timeline:
 ASKS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
 POINTS = (*STAGES, *ASKS)
 """What ``--wait-until`` accepts: the start of a stage, or a pending approval."""
-_GOES_ON = (DeploymentDecision.WAIT, DeploymentDecision.SUCCEEDED)
-_BEGUN = (StageStatus.RUNNING, StageStatus.DONE)
+_HEALTHY_DECISIONS = (DeploymentDecision.WAIT, DeploymentDecision.SUCCEEDED)
+_STARTED_STATUSES = (StageStatus.RUNNING, StageStatus.DONE)
 
 
 def has_reached(document: Document, point: str) -> bool:
-    """Whether the deployment of an execution with this data has reached ``point`` or has passed it,
-    and continues. One that is being stopped has reached nothing, however far it came."""
-    meaning = get_mapping(get_mapping(document, "observation"), "meaning")
-    if "stop" in document or meaning.get("decision") not in _GOES_ON:
+    """Whether the deployment has reached or passed ``point``, a value of ``--wait-until``.
+
+    A deployment that has failed or is being stopped never counts, however far it got. Nor does an
+    approval that was rejected.
+    """
+    assessment = get_mapping(get_mapping(document, "observation"), "meaning")
+    if "stop" in document or assessment.get("decision") not in _HEALTHY_DECISIONS:
         return False
-    begun = {stage["name"] for stage in stages(document) if stage["status"] in _BEGUN}
+    started_stages = {
+        stage["name"] for stage in stages(document) if stage["status"] in _STARTED_STATUSES
+    }
     if point not in ASKS:
-        return not begun.isdisjoint(STAGES[STAGES.index(point) :])
-    known = approval(document, ASKS[point])
-    done = [stage["name"] for stage in stages(document) if stage["status"] == StageStatus.DONE]
-    return known.answer.passed if known.answer else known.is_open or known.pause.stage in done
+        return not started_stages.isdisjoint(STAGES[STAGES.index(point) :])
+    approval_state = approval(document, ASKS[point])
+    finished_stages = [
+        stage["name"] for stage in stages(document) if stage["status"] == StageStatus.DONE
+    ]
+    return (
+        approval_state.answer.passed
+        if approval_state.answer
+        else approval_state.is_open or approval_state.pause.stage in finished_stages
+    )

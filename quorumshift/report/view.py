@@ -1,4 +1,5 @@
-"""What the reports say of an execution where the engines differ, in the words of blue/green."""
+"""The parts of a report that depend on the engine. ``View`` implements them for blue/green, and
+``GuardView`` overrides them for rolling deployments."""
 
 from __future__ import annotations
 
@@ -19,69 +20,72 @@ from quorumshift.states import STATES
 
 
 class View:
-    """The view of ``document``: an execution's data, or its record."""
+    """Interprets ``document``, which is an execution's data or its record, for the reports."""
 
     messages = Messages
     check = "hook"
-    """The word for what passes or fails."""
+    """What reports call a test that can fail the deployment."""
     stages = "stages"
-    """The word for the parts of a deployment."""
+    """The label for the list of a deployment's parts."""
     new = "green"
-    """The words after a number of new tasks."""
+    """The adjective in a phrase such as "2 green tasks"."""
     without_task = "none"
-    """The words after a number of votes that have no task."""
+    """The label in a vote count for the voters that have no task."""
     stop_does = "roll it back"
 
     def __init__(self, document: Document) -> None:
         self.document = document
 
     def sides(self) -> dict[str, str]:
-        """Colour → the word for its tasks."""
+        """Map each colour to the label that reports use for its tasks."""
         return {"blue": "blue", "green": "green"}
 
     def request(self) -> dict[str, Any]:
-        """The keys of the request that mean something."""
+        """Return the options that are set in the deployment request."""
         return {key: value for key, value in get_mapping(self.document, "request").items() if value}
 
     def traffic(self) -> Document:
-        """The split of the traffic, ``{"blue", "green"}`` in percent, or empty. After a finished
-        rollback blue has all of it."""
+        """Return the traffic percentages, ``{"blue", "green"}``, or an empty mapping if they're
+        unknown. After a finished rollback, blue has all the traffic."""
         if get_mapping(self.document, "rollback").get("decision") == "done":
             return {"blue": 100.0, "green": 0.0}
         return traffic(self.document)
 
     def waits_for_approval(self) -> ApprovalPoint | None:
-        """Where the deployment waits for an approval, if it does."""
-        known = approval(self.document)
-        waits = known.is_open and self._is_at(known.pause) and "stop" not in self.document
-        return known.pause if waits else None
+        """Return the point at which the deployment is waiting for approval, or ``None``."""
+        latest = approval(self.document)
+        waits = latest.is_open and self._is_at(latest.pause) and "stop" not in self.document
+        return latest.pause if waits else None
 
     def _is_at(self, pause: ApprovalPoint) -> bool:
+        """Whether the stage that asks for this approval is running."""
         running = (row["name"] for row in stages(self.document) if row["status"] == "running")
         return pause.stage in running
 
     def new_task(self, arn: str) -> str:
-        """A task of the new version, as the subject of a sentence."""
+        """Describe a task of the new version, for use as the subject of a sentence."""
         return f"green task {arn_suffix(arn)}"
 
     def named(self, text: str) -> str:
-        """A sentence with the nodes' names in place of their addresses, if they have any."""
+        """Replace addresses in ``text`` with node names. Blue/green reports keep the addresses."""
         return text
 
     def first_verdict(self, verdict: Document) -> str:
-        """The reasons of the verdict on the cluster before the deployment."""
+        """Describe the verdict of the health check that runs before the deployment."""
         return sentence(verdict)
 
     def failed_task(self, arn: str) -> dict[str, str]:
-        """What is known of a task that has stopped: its ``node`` and its ``revision``."""
+        """Return a failed task's ``revision``, and its ``node`` if the engine names its nodes."""
         return {"revision": str(get_mapping(self.document, "revision").get("to") or "")}
 
     def expects(self, verdict: Document) -> bool:
-        """Whether this verdict on the cluster needs no remark."""
+        """Whether this health verdict is normal during a deployment, so that reports omit its
+        reasons."""
         return verdict.get("decision") == "proceed"
 
     def undone_by(self, rollback: object) -> object:
-        """The id of the rollback, if that is a deployment which the operator can look up."""
+        """Return ``rollback_id`` if this engine's rollbacks are deployments that the operator can
+        look up, as they are with blue/green."""
         return rollback
 
     def versions(self, state: DeployState) -> VersionNames:
@@ -89,52 +93,56 @@ class View:
         return revisions_of(state)
 
     def handovers_of(self) -> str:
-        """The deployment whose handovers have histories of their own, or empty."""
+        """Return the deployment ID under which to look up handover executions, or an empty
+        string."""
         return str(get_mapping(self.document, "deployment").get("id") or "")
 
     def progress(self, execution: Execution, place: Position) -> dict[str, Any]:
-        """Further keys of the record."""
+        """Build the engine-specific keys of the execution's record. Blue/green has none."""
         return {}
 
-    # The page.
+    # The remaining methods mainly serve the web page, which replays a deployment frame by frame.
 
     def page(self) -> dict[str, Any]:
-        """Further keys of the page's data."""
+        """Build the engine-specific keys of the web page's data. Blue/green has none."""
         return {}
 
     def button(self, does: str, pause: ApprovalPoint | None, *, approves: bool = False) -> str:
-        """What a button does that answers at ``pause``, or else stops the deployment. ``does``: in
-        a blue/green one."""
+        """Describe the effect of a button on the live page. ``default_text`` is the blue/green
+        wording.
+
+        The button approves or rejects at ``pause``, or stops the deployment if that is ``None``.
+        """
         return does
 
     def comment(self, state: str) -> str:
-        """What a state of the state machine does."""
+        """Describe what a state of the state machine does."""
         return STATES[state].comment
 
     def approval_ends(self, asked_at: float) -> float:
-        """Until when an approval counts, in epoch seconds."""
+        """Return the approval's deadline in epoch seconds, which defaults to the hook's timeout."""
         return approval(self.document).until or asked_at + HOOK_MINUTES * 60
 
     def frame(self) -> dict[str, Any]:
-        """Further keys of the page's frame."""
+        """Build the engine-specific keys of the web page's current frame. Blue/green has none."""
         return {}
 
     def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
-        """Name the nodes, and keep the names from ``before``."""
+        """Give each node a short name such as ``b1``, keeping the names from ``before``."""
         return Nodes(seen, before)
 
     def label(self, address: str, number: str) -> dict[str, Any]:
-        """The name of a node, and further keys of it. ``number``: from :meth:`names`."""
+        """Build a node's display ``name`` and any engine-specific keys for the web page."""
         return {"name": number}
 
     def observed_nodes(self) -> list[Document]:
-        """Return the nodes as last observed. :meth:`sides` gives the meaning of their colours."""
+        """Return the nodes as last observed. :meth:`get_colour_labels` explains their colours."""
         return nodes(self.document)
 
     def old_tasks(self, first: ClusterObservation) -> set[str]:
-        """The tasks of the old version, if the first observation's colours do not tell them."""
+        """Find old-version tasks that may not be coloured blue. With blue/green there are none."""
         return set()
 
     def coloured(self, seen: ClusterObservation, old: Collection[str]) -> ClusterObservation:
-        """The observation as the page shows it. ``old``: from :meth:`old_tasks`."""
+        """Colour the tasks from :meth:`find_old_tasks` blue. Blue/green needs no correction."""
         return seen

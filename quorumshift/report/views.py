@@ -1,5 +1,8 @@
-"""Finds the view of an execution. Its data decide, not the configuration: the GitHub action has
-none, and the service may have had another engine."""
+"""Chooses the engine-specific view of an execution.
+
+The choice depends on the execution's data and not on the configuration, because the GitHub action
+has no configuration, and the service may have used another engine at the time.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,7 @@ from quorumshift.report.guard_view import MARK, GuardView
 from quorumshift.report.view import View
 
 
-def view_of(document: Document, unmarked: type[View] = View) -> View:
-    """Return the view of an execution's data, or of its record."""
-    return GuardView(document) if document.get(MARK) else unmarked(document)
+def view_of(document: Document, default_view: type[View] = View) -> View:
+    """Return a ``GuardView`` for a rolling deployment's data or record, or else a
+    ``default_view``."""
+    return GuardView(document) if document.get(MARK) else default_view(document)

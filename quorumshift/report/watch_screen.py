@@ -1,4 +1,8 @@
-"""The picture that ``quorumshift watch`` draws of a deployment, made from its history alone."""
+"""Draws the live terminal display of ``quorumshift watch``, using only the execution's history.
+
+The display is a panel of (label, content) rows, followed by the next command and recent timeline
+entries. ``document`` is the execution's JSON data, in which a node's ``standing`` is its role.
+"""
 
 from __future__ import annotations
 
@@ -50,34 +54,32 @@ from quorumshift.report.wrapping import shortened, wrap_with_prefix
 NEWS = 8
 """How many of the latest timeline entries are shown if there is room."""
 SILENCE_SECONDS = 10.0
-"""After how long without a response from AWS the picture shows a note."""
-_STAGES = {
+"""How long AWS may go without responding before the display shows a note."""
+_STAGE_ICONS_AND_STYLES = {
     "done": ("✔", "green"),
     "running": ("▶", "bold yellow"),
     "failed": ("✘", "bold red"),
     "pending": ("·", "dim"),
     "skipped": ("–", "dim"),
 }
-_EDGES = {
+_BORDER_COLOURS = {
     ExecutionResult.RUNNING: "blue",
     ExecutionResult.DEPLOYED: "green",
     ExecutionResult.ROLLED_BACK: "yellow",
 }
-_STATES = 4
-"""How many of the last states are shown."""
+_MAX_PREVIOUS_STATES = 4
 
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """The state of a deployment that one picture shows.
+    """The data for one redraw of the display.
 
-    ``execution``: the execution.
-    ``place``: where it is.
-    ``visits``: the states that it went through.
+    ``position``: the execution's current state and data.
+    ``visits``: the states that the execution went through.
     ``entries``: the latest timeline entries.
-    ``seen``: when AWS last answered, in epoch seconds.
-    ``note``: what has gone wrong with watching since then.
-    ``page``: the address of the page that shows the same in a browser; empty: there is none.
+    ``polled_at``: when AWS last responded, in epoch seconds.
+    ``note``: any polling error since then.
+    ``page``: the URL of the live web page, or empty if there is none.
     """
 
     execution: Execution
@@ -89,48 +91,50 @@ class Scene:
     page: str = ""
 
 
-def scene(execution: Execution, timeline: Timeline, seen: float) -> Scene:
-    """Build the scene from the events in the timeline."""
-    last = tuple(worth_a_line(timeline.entries)[-NEWS:])
-    return Scene(execution, timeline.place, tuple(timeline.visits), last, seen)
+def scene(execution: Execution, timeline: Timeline, polled_at: float) -> Scene:
+    """Copy the timeline's current state into an immutable scene for the drawing thread."""
+    recent_entries = tuple(worth_a_line(timeline.entries)[-NEWS:])
+    return Scene(execution, timeline.place, tuple(timeline.visits), recent_entries, polled_at)
 
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """The picture of ``scene`` at ``now`` (epoch seconds). It fits the terminal."""
+    """A Rich renderable that shows ``scene`` at ``now`` (epoch seconds), fitted to the terminal."""
 
     scene: Scene
     now: float
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
-        found = record(self.scene.execution, self.scene.place, self.now)
-        ending = ExecutionResult(found["ending"])
-        heading = Text(f"{title(found)} · {found['execution']} · {clock(found['seconds'])}")
+        execution_record = record(self.scene.execution, self.scene.place, self.now)
+        ending = ExecutionResult(execution_record["ending"])
+        heading = Text(
+            f"{title(execution_record)} · {execution_record['execution']} · {clock(execution_record['seconds'])}"
+        )
         room = options.max_width - len("╭─  ─╮")
-        if heading.cell_len > room:  # half a name is of no use
-            heading = Text(f"{title(found)} · {clock(found['seconds'])}")
+        if heading.cell_len > room:  # a truncated execution name would be useless
+            heading = Text(f"{title(execution_record)} · {clock(execution_record['seconds'])}")
         heading.truncate(room, overflow="ellipsis")
         panel = Panel(
-            _grid(_rows(self.scene, found, self.now)),
+            _draw_grid(_build_panel_rows(self.scene, execution_record, self.now)),
             title=heading,
             title_align="left",
-            border_style=_EDGES.get(ending, "red"),
+            border_style=_BORDER_COLOURS.get(ending, "red"),
         )
-        # Outside the frame, which would be copied with it. The full screen would cut a long line
-        # off; in the last picture the terminal wraps it.
-        to_copy = Text(
-            "\n".join(_to_copy(self.scene, options.max_width)),
+        # These lines go outside the panel so that they can be copied without its border. Wrap them
+        # on the alternate screen, which would cut them off. Elsewhere the terminal wraps them.
+        copyable = Text(
+            "\n".join(_format_copyable_lines(self.scene, options.max_width)),
             overflow="fold" if console.is_alt_screen else "ignore",
             no_wrap=not console.is_alt_screen,
         )
-        drawn = console.render_lines(Group(panel, to_copy), options.update(height=None))
+        drawn = console.render_lines(Group(panel, copyable), options.update(height=None))
         room = max(0, min(NEWS, console.height - len(drawn)))
-        yield Group(panel, to_copy, *_news(self.scene, room, options.max_width))
+        yield Group(panel, copyable, *_draw_recent_entries(self.scene, room, options.max_width))
 
 
 @dataclass(frozen=True, slots=True)
-class _Sentence:
-    """A text that is folded between its commands. Rich would fold inside them."""
+class _WrappedText:
+    """Text that wraps without splitting a command, which Rich's own wrapping would do."""
 
     text: str
     style: str = ""
@@ -139,164 +143,208 @@ class _Sentence:
         yield Text("\n".join(wrap_with_prefix("", self.text, options.max_width)), self.style)
 
 
-def _to_copy(seen: Scene, width: int) -> list[str]:
-    command = next_command(seen.execution, seen.place)
+def _format_copyable_lines(scene: Scene, width: int) -> list[str]:
+    """Format the web page's URL, if there is one, and the suggested next command."""
+    command = next_command(scene.execution, scene.place)
     return [
-        *wrap_with_prefix("  page  ", seen.page, width),
+        *wrap_with_prefix("  page  ", scene.page, width),
         *wrap_with_prefix("  next  ", f"{command.line}  ({command.does})", width),
     ]
 
 
-def _news(seen: Scene, room: int, width: int) -> Iterator[RenderableType]:
-    for entry in seen.entries[-room:] if room else ():
-        at = clock(entry.at - seen.execution.started)
+def _draw_recent_entries(scene: Scene, max_lines: int, width: int) -> Iterator[RenderableType]:
+    for entry in scene.entries[-max_lines:] if max_lines else ():
+        elapsed = clock(entry.at - scene.execution.started)
         style = "red" if entry.is_failure else ""
-        text = shortened(f"{at:>8}  {line(entry)}", width)
+        text = shortened(f"{elapsed:>8}  {line(entry)}", width)
         yield Text(text, style=style, no_wrap=True, overflow="ellipsis")
 
 
-def _grid(rows: Iterator[tuple[str, RenderableType]]) -> Table:
+def _draw_grid(rows: Iterator[tuple[str, RenderableType]]) -> Table:
+    """Lay out the rows in two columns, without letting Rich interpret plain strings as markup."""
     grid = Table.grid(padding=(0, 2, 0, 0))
     grid.add_column(style="bold", no_wrap=True)
     grid.add_column(overflow="fold")
-    for name, shown in rows:
-        grid.add_row(name, _Sentence(shown) if isinstance(shown, str) else shown)  # no markup
+    for label, content in rows:
+        grid.add_row(label, _WrappedText(content) if isinstance(content, str) else content)
     return grid
 
 
-def _rows(
-    seen: Scene, found: Mapping[str, Any], now: float
+def _build_panel_rows(
+    scene: Scene, execution_record: Mapping[str, Any], now: float
 ) -> Iterator[tuple[str, RenderableType]]:
-    document, view = seen.place.document, view_of(seen.place.document)
-    if found["cause"] and found.get("summary"):
-        yield "result", _Sentence(found["summary"], style="bold")
-    yield "deploys", _deploys(found)
-    yield "states", _states(seen, now)
-    if build_line(document) and not found["revision"]:
+    """Yield a (label, content) row for each part of the deployment that has something to show."""
+    document, view = scene.place.document, view_of(scene.place.document)
+    if execution_record["cause"] and execution_record.get("summary"):
+        yield "result", _WrappedText(execution_record["summary"], style="bold")
+    yield "deploys", _describe_deployment(execution_record)
+    yield "states", _draw_recent_states(scene, now)
+    if build_line(document) and not execution_record["revision"]:
         yield "build", build_line(document)
-    if known := stages(document):
-        yield view.stages, _stages(known)
-    if seen.execution.running and (waits := waits_for(document)):
-        yield "now", waits
+    if stage_rows := stages(document):
+        yield view.stages, _draw_stages(stage_rows)
+    if scene.execution.running and (wait_reason := waits_for(document)):
+        yield "now", wait_reason
     if weights := view.traffic():
         yield "traffic", traffic_bar(float(weights["green"]))
     if reason := get_mapping(document, "rollback").get("reason"):
         yield "rollback", str(reason)
-    yield from _hooks(document)
-    yield from _alarms(document)
+    yield from _build_checks_row(document)
+    yield from _build_alarms_row(document)
     if failed := failures(document):
         text = (
             f"{counted(len(failed), view.new + ' task')} stopped. Latest reason: "
             f"{failed[-1]['reason']}"
         )
-        yield "tasks", _Sentence(text, style="red")
-    yield from _cluster(document)
-    if found["cause"]:
-        yield "cause", _Sentence(shown_cause(found, found["cause"]), style="yellow")
-    if seen.execution.running and (pause := view.waits_for_approval()):
-        text = f"waiting for `quorumshift approve` or `quorumshift reject` ({pause.name})"
-        yield "approval", _Sentence(text, style="bold yellow")
-    if seen.note:
-        yield "note", _Sentence(seen.note, style="yellow")
-    elif seen.execution.running and now - seen.seen > SILENCE_SECONDS:
-        text = f"No response from AWS for {clock(now - seen.seen)}. The deployment continues"
+        yield "tasks", _WrappedText(text, style="red")
+    yield from _build_cluster_rows(document)
+    if execution_record["cause"]:
+        yield (
+            "cause",
+            _WrappedText(shown_cause(execution_record, execution_record["cause"]), style="yellow"),
+        )
+    if scene.execution.running and (point := view.waits_for_approval()):
+        text = f"waiting for `quorumshift approve` or `quorumshift reject` ({point.name})"
+        yield "approval", _WrappedText(text, style="bold yellow")
+    if scene.note:
+        yield "note", _WrappedText(scene.note, style="yellow")
+    elif scene.execution.running and now - scene.seen > SILENCE_SECONDS:
+        text = f"No response from AWS for {clock(now - scene.seen)}. The deployment continues"
         yield "note", Text(text, style="yellow")
 
 
-def _deploys(found: Mapping[str, Any]) -> str:
-    revision = get_mapping(found, "revision")
-    moved = " → ".join(arn_suffix(revision[key]) for key in ("from", "to") if revision.get(key))
-    deployment = f", {found['deployment']}" if found["deployment"] else ""
-    undo = view_of(found).undone_by(found["rollback"])
-    undone = f", rolled back by {undo}" if undo else ""
-    return f"{moved or what(found['request'])}{deployment}{undone}"
+def _describe_deployment(execution_record: Mapping[str, Any]) -> str:
+    """Describe the revision change (or else the request), with the deployment and rollback IDs."""
+    revision = get_mapping(execution_record, "revision")
+    revision_change = " → ".join(
+        arn_suffix(revision[key]) for key in ("from", "to") if revision.get(key)
+    )
+    deployment = f", {execution_record['deployment']}" if execution_record["deployment"] else ""
+    rollback_id = view_of(execution_record).undone_by(execution_record["rollback"])
+    rollback_note = f", rolled back by {rollback_id}" if rollback_id else ""
+    return f"{revision_change or what(execution_record['request'])}{deployment}{rollback_note}"
 
 
-def _states(seen: Scene, now: float) -> Text:
-    """The last states, without pauses and branches. The current state shows how long it has lasted;
-    a loop counts as one state."""
-    text, visits = Text(), seen.visits
+def _draw_recent_states(scene: Scene, now: float) -> Text:
+    """Draw the last few states, ending with the current one and how long it has lasted.
+
+    Earlier *quiet* states, such as waits and branches, are omitted. A loop of them is timed as one
+    state, from the end of the last notable state.
+    """
+    text, visits = Text(), scene.visits
     if not visits:
         return text
-    here = visits[-1]
-    began = next((one for one in reversed(visits) if not is_quiet(one.state)), here)
-    entered = dict.fromkeys(one.state for one in visits if not is_quiet(one.state))
-    passed = [state for state in entered if state != here.state]
-    more = ["…"] if len(passed) > _STATES else []
-    text.append(" → ".join([*more, *passed[-_STATES:], ""]), style="dim")
-    text.append(here.state, style="bold")
-    if seen.execution.running:
-        since = here.entered if here is began else began.left or began.entered
+    current = visits[-1]
+    last_notable = next((visit for visit in reversed(visits) if not is_quiet(visit.state)), current)
+    entered = dict.fromkeys(visit.state for visit in visits if not is_quiet(visit.state))
+    previous_states = [state for state in entered if state != current.state]
+    ellipsis = ["…"] if len(previous_states) > _MAX_PREVIOUS_STATES else []
+    text.append(" → ".join([*ellipsis, *previous_states[-_MAX_PREVIOUS_STATES:], ""]), style="dim")
+    text.append(current.state, style="bold")
+    if scene.execution.running:
+        since = (
+            current.entered
+            if current is last_notable
+            else last_notable.left or last_notable.entered
+        )
         text.append(f" for {clock(now - since)}")
     return text
 
 
-def _stages(known: list[Document]) -> RenderableType:
-    shown = [(str(one["name"]), _STAGES.get(str(one["status"]), ("?", ""))) for one in known]
-    failed = [f"{one['name']}: {one['message']}" for one in known if one.get("message")]
-    return _listed([Text(f"{sign} {name}", style) for name, (sign, style) in shown], failed)
-
-
-def _hooks(document: Document) -> Iterator[tuple[str, RenderableType]]:
-    if answers := checks(document):
-        told = [(str(one["name"]), bool(one["passed"]), str(one["reason"])) for one in answers]
-        said = [
-            Text(f"{name} {pass_or_fail(passed)}", "green" if passed else "bold red")
-            for name, passed, _ in told
-        ]
-        complaints = [f"{name}: {why}" for name, passed, why in told if not passed]
-        yield f"{view_of(document).check}s", _listed(said, complaints)
-
-
-def _listed(words: list[Text], complaints: list[str]) -> RenderableType:
-    """The words in columns, and below them what is wrong."""
-    return Group(Columns(words, padding=(0, 2)), *(_Sentence(one, "red") for one in complaints))
-
-
-def _alarms(document: Document) -> Iterator[tuple[str, RenderableType]]:
-    known = alarms(document)
-    ringing = [
-        f"{one['name']} in ALARM{alarm_remark(document, one['name'])}: {one.get('reason')}"
-        for one in known
-        if one["ringing"]
+def _draw_stages(stage_rows: list[Document]) -> RenderableType:
+    styled_names = [
+        (str(stage["name"]), _STAGE_ICONS_AND_STYLES.get(str(stage["status"]), ("?", "")))
+        for stage in stage_rows
     ]
-    off = sum(bool(one.get("off")) for one in known)
-    quiet = f"{len(known)} not firing" if not off else f"{off} disabled in the deployment group"
-    if known:
-        worrying = ringing or off
-        yield "alarms", Text("\n".join(map(one_line, ringing)) or quiet, "red" if worrying else "")
+    messages = [
+        f"{stage['name']}: {stage['message']}" for stage in stage_rows if stage.get("message")
+    ]
+    return _draw_labels_and_problems(
+        [Text(f"{icon} {name}", style) for name, (icon, style) in styled_names], messages
+    )
 
 
-def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
-    """The voters and learners by colour, and what the last poll found wrong."""
-    said, view = verdict(document), view_of(document)
-    leader = get_mapping(said, "evidence").get("leader")
+def _build_checks_row(document: Document) -> Iterator[tuple[str, RenderableType]]:
+    """Yield a row with each hook or check result and the reasons for failures, if any have run."""
+    if results := checks(document):
+        outcomes = [
+            (str(check["name"]), bool(check["passed"]), str(check["reason"])) for check in results
+        ]
+        labels = [
+            Text(f"{name} {pass_or_fail(passed)}", "green" if passed else "bold red")
+            for name, passed, _ in outcomes
+        ]
+        problems = [f"{name}: {reason}" for name, passed, reason in outcomes if not passed]
+        yield f"{view_of(document).check}s", _draw_labels_and_problems(labels, problems)
+
+
+def _draw_labels_and_problems(labels: list[Text], problems: list[str]) -> RenderableType:
+    """Draw the labels in columns, with the problems in red below them."""
+    return Group(
+        Columns(labels, padding=(0, 2)), *(_WrappedText(problem, "red") for problem in problems)
+    )
+
+
+def _build_alarms_row(document: Document) -> Iterator[tuple[str, RenderableType]]:
+    """Yield a row that lists the firing alarms, or else a count, if the deployment has alarms."""
+    all_alarms = alarms(document)
+    firing = [
+        f"{alarm['name']} in ALARM{alarm_remark(document, alarm['name'])}: {alarm.get('reason')}"
+        for alarm in all_alarms
+        if alarm["ringing"]
+    ]
+    disabled_count = sum(bool(alarm.get("off")) for alarm in all_alarms)
+    count_text = (
+        f"{len(all_alarms)} not firing"
+        if not disabled_count
+        else f"{disabled_count} disabled in the deployment group"
+    )
+    if all_alarms:
+        needs_attention = firing or disabled_count
+        yield (
+            "alarms",
+            Text("\n".join(map(one_line, firing)) or count_text, "red" if needs_attention else ""),
+        )
+
+
+def _build_cluster_rows(document: Document) -> Iterator[tuple[str, RenderableType]]:
+    """Yield a row of members for each colour, and a row for any health problem in the last poll."""
+    health, view = verdict(document), view_of(document)
+    leader = get_mapping(health, "evidence").get("leader")
     members = [node for node in view.observed_nodes() if node["standing"] in ("voter", "learner")]
+    # Within each colour, "learner" sorts before "voter".
     members.sort(key=lambda node: (str(node["colour"]), -len(str(node["standing"]))))
-    for colour, same in groupby(members, key=lambda node: str(node["colour"])):
-        rows = [_standings(standing, list(those), leader) for standing, those in _grouped(same)]
+    for colour, same_colour in groupby(members, key=lambda node: str(node["colour"])):
+        groups = [
+            _format_role_group(role, list(same_role), leader)
+            for role, same_role in _group_by_role(same_colour)
+        ]
         style = colour if colour in ("blue", "green") else ""
-        yield view.sides().get(colour, "others"), Text(view.named("; ".join(rows)), style=style)
-    if said and said.get("decision") != "proceed":
-        why = " ".join(texts(said, "reasons"))
-        if waits_for(document) or (view.expects(said) and stages(document)):
-            why = tolerance_line(
-                get_mapping(said, "evidence")
-            )  # the reasons' advice is for a start
-        yield "cluster", _Sentence(view.named(why), style="yellow")
+        yield view.sides().get(colour, "others"), Text(view.named("; ".join(groups)), style=style)
+    if health and health.get("decision") != "proceed":
+        problem = " ".join(texts(health, "reasons"))
+        if waits_for(document) or (view.expects(health) and stages(document)):
+            # The reasons include advice that only applies before a deployment starts.
+            problem = tolerance_line(get_mapping(health, "evidence"))
+        yield "cluster", _WrappedText(view.named(problem), style="yellow")
 
 
-def _grouped(same: Iterator[Document]) -> Iterator[tuple[str, Iterator[Document]]]:
-    return groupby(same, key=lambda node: str(node["standing"]))
+def _group_by_role(sorted_nodes: Iterator[Document]) -> Iterator[tuple[str, Iterator[Document]]]:
+    return groupby(sorted_nodes, key=lambda node: str(node["standing"]))
 
 
-def _standings(standing: str, those: list[Document], leader: object) -> str:
-    names = (f"{one['address']}{' (leader)' if one['address'] == leader else ''}" for one in those)
-    return f"{len(those)} {standing}{'' if len(those) == 1 else 's'}: {', '.join(names)}"
+def _format_role_group(role: str, nodes: list[Document], leader: object) -> str:
+    names = (
+        f"{node['address']}{' (leader)' if node['address'] == leader else ''}" for node in nodes
+    )
+    return f"{len(nodes)} {role}{'' if len(nodes) == 1 else 's'}: {', '.join(names)}"
 
 
 class Drawn:
-    """Holds the last scene for the drawing thread. ``redraw``: triggers an immediate redraw."""
+    """Holds the latest scene for the drawing thread.
+
+    The caller sets ``redraw`` to a function that refreshes the terminal immediately.
+    """
 
     def __init__(self, execution: Execution, page: str = "") -> None:
         self.redraw: Callable[[], None] = lambda: None
@@ -304,15 +352,15 @@ class Drawn:
         self._scene = replace(scene(execution, Timeline(), time.time()), page=page)
 
     def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
-        """Show this scene from now on."""
+        """Redraw from the updated timeline. It already includes the new entries, so they're
+        unused."""
         self._scene = replace(scene(execution, timeline, time.time()), page=self._page)
         self.redraw()
 
     def complain(self, text: str) -> None:
-        """Show that polling has failed, until the next scene."""
+        """Show a polling error until the next successful poll."""
         self._scene = replace(self._scene, note=text)
         self.redraw()
 
     def picture(self) -> Picture:
-        """The picture at this moment."""
         return Picture(self._scene, time.time())

@@ -1,7 +1,7 @@
-"""Wraps text to the terminal's width. It does not import Rich, which is slow to load.
+"""Wraps text to the terminal's width, without importing Rich, which is slow to load.
 
-A name, an id or a command is never broken. If it fits no line, the terminal wraps it, and it can
-still be copied as one.
+Names, IDs and commands are never split. If one is too long for a line, the terminal wraps it, so it
+can still be copied in one piece. *Escaping* makes control characters harmless.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from typing import TextIO
 from quorumshift.domain.text import escape_control_characters, one_line
 
 WIDTH = 100
-_NARROWEST = 60
+_MIN_WIDTH = 60
 _VERBS = "approve|deploy|init|reject|replace|rollback|status|stop|watch"
 _COMMAND = rf"(?:aws|pipx?|uv|quorumshift (?:{_VERBS}))(?![\w:])"
-"""How the commands begin that our sentences give without backticks."""
+"""Matches the start of a command that a message quotes without backticks."""
 _WORD = re.compile(
     rf"""\s*(?:
         `[^`]*`(?!\w)
@@ -29,14 +29,15 @@ _WORD = re.compile(
     )+""",
     re.VERBOSE,
 )
+"""Matches text that must stay on one line, with its leading whitespace."""
 
 
 def columns_of(stream: TextIO) -> int:
-    """The width of the terminal behind ``stream``; 0: there is none, or it does not say."""
+    """Return the terminal's width, or 0 if ``stream`` isn't a terminal or its size is unknown."""
     if not stream.isatty():
         return 0
-    if (given := os.environ.get("COLUMNS", "")).isdecimal():
-        return int(given)
+    if (override := os.environ.get("COLUMNS", "")).isdecimal():
+        return int(override)
     try:
         return os.get_terminal_size(stream.fileno()).columns
     except OSError:
@@ -44,53 +45,61 @@ def columns_of(stream: TextIO) -> int:
 
 
 def width() -> int:
-    """How many columns a page may have: the terminal's, and 100 where there is none. Behind ``tee``
-    or ``less`` only standard error leads to the terminal."""
-    return max(columns_of(sys.stdout) or columns_of(sys.stderr) or WIDTH, _NARROWEST)
+    """Return the width for output: the terminal's (at least ``_MIN_WIDTH``), or else the default.
+
+    When output is piped to ``tee`` or ``less``, only standard error is attached to the terminal.
+    """
+    return max(columns_of(sys.stdout) or columns_of(sys.stderr) or WIDTH, _MIN_WIDTH)
 
 
 def length(text: str) -> int:
-    """How many columns a text takes. Chinese letters take two, and accents none (Unicode Annex
-    11)."""
+    """Count the terminal columns that ``text`` occupies. Wide characters, as in Chinese, take two,
+    and combining accents take none (Unicode Annex 11)."""
     letters = (letter for letter in text if not unicodedata.combining(letter))
     return sum(2 if unicodedata.east_asian_width(letter) in ("W", "F") else 1 for letter in letters)
 
 
-def wrap_with_prefix(head: str, text: str, columns: int = 0) -> list[str]:
-    """``head`` and ``text`` as lines of at most so many columns; by default 100, or fewer in a
-    narrow terminal. The text is indented by the width of ``head``. It is escaped first, because
-    that makes it longer."""
+def wrap_with_prefix(prefix: str, text: str, columns: int = 0) -> list[str]:
+    """Wrap ``text`` after ``prefix``, indenting later lines to match. Empty text gives no lines.
+
+    ``columns`` defaults to 100, or fewer in a narrow terminal. The text is escaped first, because
+    escaping makes it longer.
+    """
     columns = columns or min(width(), WIDTH)
     lines: list[str] = []
     for word in _WORD.findall(one_line(text).rstrip()):
         if not lines:
-            lines.append(head + word)
+            lines.append(prefix + word)
         elif length(lines[-1] + word) <= columns:
             lines[-1] += word
         else:
-            lines.append(" " * length(head) + word.lstrip())
+            lines.append(" " * length(prefix) + word.lstrip())
     return lines
 
 
-def fold_with_log(head: str, text: str, columns: int = 0) -> list[str]:
-    """Like :func:`wrap_with_prefix`, but keep the lines of a quoted log apart. They start with a bar."""
+def fold_with_log(prefix: str, text: str, columns: int = 0) -> list[str]:
+    """Wrap like :func:`wrap_with_prefix`, but start a new line for each quoted log line (``|
+    …``)."""
     first, *others = re.split(r"\n(\| .*)", text)
-    indent = " " * length(head)
+    indent = " " * length(prefix)
     indented = [
         line for part in others for line in wrap_with_prefix(indent, part.lstrip(), columns)
     ]
-    return wrap_with_prefix(head, first, columns) + indented
+    return wrap_with_prefix(prefix, first, columns) + indented
 
 
 def shortened(text: str, columns: int) -> str:
-    """One escaped line with as many whole words as fit, and an ellipsis for the others."""
+    """Escape ``text`` and fit it on one line, replacing the words that don't fit with an
+    ellipsis."""
     line = one_line(text)
     return line if length(line) <= columns else f"{wrap_with_prefix('', line, columns - 2)[0]} …"
 
 
 def wrap_for_terminal(text: str, stream: TextIO) -> str:
-    """Escape text, and fold its sentences if ``stream`` is a terminal. A line with an indent or
-    with columns is laid out already, and stays."""
+    """Escape ``text``, and wrap its long lines if ``stream`` is a terminal.
+
+    A line with two consecutive spaces is already indented or in columns, so it isn't wrapped.
+    """
     columns = columns_of(stream)
     lines = []
     for line in escape_control_characters(text).split("\n"):
@@ -103,8 +112,9 @@ def wrap_for_terminal(text: str, stream: TextIO) -> str:
     return "\n".join(lines)
 
 
-def log_line(head: str, text: str, stream: TextIO) -> str:
-    """An escaped entry of a log. It is one line, unless ``stream`` is too narrow a terminal."""
+def log_line(prefix: str, text: str, stream: TextIO) -> str:
+    """Format an escaped log entry, wrapping it only if ``stream`` is a terminal that's too
+    narrow."""
     if columns := columns_of(stream):
-        return "\n".join(wrap_with_prefix(head, text, columns)) or head
-    return head + one_line(text)
+        return "\n".join(wrap_with_prefix(prefix, text, columns)) or prefix
+    return prefix + one_line(text)

@@ -1,4 +1,8 @@
-"""The page of a deployment: one file that needs nothing else."""
+"""Builds a deployment's web page as a single, self-contained HTML file.
+
+In the page's data, ``news`` holds the timeline entries, and ``frames`` holds the changes to the
+deployment's state over time, which the page replays.
+"""
 
 from __future__ import annotations
 
@@ -41,68 +45,71 @@ _ASSETS = files("quorumshift.report.web") / "assets"
 
 
 def as_html(document: dict[str, Any], live: str = "") -> str:
-    """Render the page. ``live``: the URL of its update stream; empty for a saved report.
+    """Render the page. ``live`` is the URL of its update stream, or empty for a saved report.
 
-    Its security policy allows the style and the script below, and calls of its own server. What
-    others wrote is data, which the script only ever shows as text.
+    The security policy allows only the embedded style and script, and requests to the page's own
+    server. Untrusted text is embedded as JSON, which the script only ever displays as text.
     """
-    style, script = (_read(name) for name in ("page.css", "page.js"))
-    told = as_json({**document, "live": live}, indent=None).replace("<", "\\u003c")
+    style, script = (_read_asset(name) for name in ("page.css", "page.js"))
+    embedded_json = as_json({**document, "live": live}, indent=None).replace("<", "\\u003c")
     return (
-        _read("page.html")
+        _read_asset("page.html")
         .replace("{{policy}}", policy(style, script))
         .replace("{{style}}", style)
         .replace("{{script}}", script)
-        .replace("{{data}}", told)
+        .replace("{{data}}", embedded_json)
     )
 
 
 def without_advice_to_report(document: dict[str, Any]) -> dict[str, Any]:
-    """Remove the advice to run ``report`` from the page that it writes. The live page and the
-    action's keep that advice, because they have no logs."""
+    """Remove the advice to run ``quorumshift report`` from a page that this very command writes.
+
+    The live page and the GitHub action's page keep the advice, because they include no logs.
+    """
     command = "quorumshift report"
 
-    def cleaned(text: str) -> str:
+    def remove_advice(text: str) -> str:
         text = text.replace(f" with `{command}`", "")  # the wording up to 0.5.0
         return text.replace(f"Run `{command}` to see", "Check")
 
-    changed: dict[str, Any] = {
-        "cause": cleaned(document["cause"]),
-        "news": [{**entry, "text": cleaned(entry["text"])} for entry in document["news"]],
+    overrides: dict[str, Any] = {
+        "cause": remove_advice(document["cause"]),
+        "news": [{**entry, "text": remove_advice(entry["text"])} for entry in document["news"]],
     }
     if document["next"].startswith(command):
-        changed["next"] = ""
-        changed["facts"] = {**document["facts"], "next": ""}
-    return document | changed
+        overrides["next"] = ""
+        overrides["facts"] = {**document["facts"], "next": ""}
+    return document | overrides
 
 
 def policy(style: str, script: str) -> str:
-    """The Content-Security-Policy."""
     return (
-        f"default-src 'none'; style-src {_hash(style)}; script-src {_hash(script)}; "
+        f"default-src 'none'; style-src {_format_csp_hash(style)}; script-src {_format_csp_hash(script)}; "
         "connect-src 'self'; base-uri 'none'; form-action 'none'"
     )
 
 
-def _read(name: str) -> str:
+def _read_asset(name: str) -> str:
     return (_ASSETS / name).read_text(encoding="utf-8")
 
 
-def _hash(text: str) -> str:
+def _format_csp_hash(text: str) -> str:
     digest = base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()
     return f"'sha256-{digest}'"
 
 
-_NOT_SEEN = (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT)
-_LAST_SEEN = (
+_INCONCLUSIVE_RESULTS = (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT)
+_LAST_KNOWN_STATE_NOTE = (
     "The execution ended without recording the deployment's result, so this page shows the last "
     "known state. Run `quorumshift status` to see what is running now."
 )
 
 
 class PageModel(Timeline):
-    """The data of the page: the deployment's timeline, and its state at each moment.
-    ``cluster``: the name of the ECS cluster, if the caller knows it."""
+    """Collects the page's data from the events of the ``deploy`` and ``handover`` state machines.
+
+    ``cluster`` is the name of the ECS cluster, if the caller knows it.
+    """
 
     def __init__(self, policy: Policy, cluster: str = "") -> None:
         super().__init__()
@@ -110,80 +117,88 @@ class PageModel(Timeline):
         self._snapshots = SnapshotSeries(policy)
         self._pending: list[tuple[Event, Callable[[Event], None]]] = []
         """The events that the snapshots do not include yet, each with the method that adds it."""
-        self._frames = self._entries = 0
+        self._frames_sent = self._entries_sent = 0
 
     def take(self, event: Event) -> list[TimelineEntry]:
         """Add one event of ``deploy``, and return the new timeline entries."""
         self._pending.append((event, self._snapshots.take))
         return super().take(event)
 
-    def take_all(self, events: Iterable[Event], of_handovers: Iterable[Event]) -> None:
+    def take_all(self, events: Iterable[Event], handover_events: Iterable[Event]) -> None:
         """Add the complete histories of ``deploy`` and its handovers."""
         for event in events:
             self.take(event)
-        self.take_handovers(of_handovers)
+        self.take_handovers(handover_events)
 
     def take_handovers(self, events: Iterable[Event]) -> None:
-        """Add events of ``handover``."""
+        """Queue events of ``handover`` executions. They affect the frames, but not the timeline."""
         self._pending += [(event, self._snapshots.take_handover) for event in events]
 
     def whole(self, execution: Execution, now: float) -> dict[str, Any]:
-        """Everything so far, as JSON values. ``now``: epoch seconds."""
-        self._frames = self._entries = 0
+        """Build the page's JSON data with every frame and entry so far. ``now`` is in epoch
+        seconds."""
+        self._frames_sent = self._entries_sent = 0
         return self.more(execution, now)
 
     def more(self, execution: Execution, now: float) -> dict[str, Any]:
-        """Like ``whole``, but with only those ``frames`` and ``news`` that were not returned
-        before."""
-        found = record(execution, self.place, now)
+        """Build the page's JSON data with only the ``frames`` and ``news`` that haven't been
+        returned yet."""
+        execution_record = record(execution, self.place, now)
         self._take_pending()
         frames, entries = self._snapshots.frames, self.entries
-        is_held = get_mapping(found, "nodeByNode").get("held")
-        shown = {
-            **view_of(found).page(),
-            "title": titled(found),
-            "note": _LAST_SEEN if found["ending"] in _NOT_SEEN and not is_held else "",
-            "ending": found["ending"],
-            "cause": shown_cause(found, failure_of(execution, self.place).text("\n")),
+        is_held = get_mapping(execution_record, "nodeByNode").get("held")
+        page_data = {
+            **view_of(execution_record).page(),
+            "title": titled(execution_record),
+            "note": _LAST_KNOWN_STATE_NOTE
+            if execution_record["ending"] in _INCONCLUSIVE_RESULTS and not is_held
+            else "",
+            "ending": execution_record["ending"],
+            "cause": shown_cause(execution_record, failure_of(execution, self.place).text("\n")),
             "execution": execution.name,
-            **_name_and_region(execution),
+            **_parse_name_and_region(execution),
             "cluster": self._cluster,
             "console": execution_page(execution.id),
             "began": execution.started,
             "ended": execution.stopped,
             "now": round(now if execution.stopped is None else execution.stopped, 2),
-            "facts": facts(found),
-            "checks": found["checks"],
+            "facts": facts(execution_record),
+            "checks": execution_record["checks"],
             "tasks": [
-                {"task": arn_suffix(one["task"]), "reason": one["reason"]}
-                | view_of(self.document).failed_task(str(one["task"]))
-                for one in failures(self.document)
+                {"task": arn_suffix(failure["task"]), "reason": failure["reason"]}
+                | view_of(self.document).failed_task(str(failure["task"]))
+                for failure in failures(self.document)
             ],
-            "next": found["next"],
-            "frames": frames[self._frames :],
-            "news": list(map(_shown, worth_a_line(entries[self._entries :]))),
+            "next": execution_record["next"],
+            "frames": frames[self._frames_sent :],
+            "news": list(map(_serialize_entry, worth_a_line(entries[self._entries_sent :]))),
         }
-        self._frames, self._entries = len(frames), len(entries)
-        return shown
+        self._frames_sent, self._entries_sent = len(frames), len(entries)
+        return page_data
 
     def _take_pending(self) -> None:
-        """Add the pending events to the snapshots in the order of time. A viewer who joins late
-        reads both histories completely, one after the other."""
-        for event, take in sorted(self._pending, key=lambda one: one[0].at):
-            take(event)
+        """Add the queued events to the snapshots in chronological order.
+
+        They need sorting because a viewer who joins late reads one whole history and then the
+        other.
+        """
+        for event, add_event in sorted(self._pending, key=lambda pending: pending[0].at):
+            add_event(event)
         self._pending.clear()
 
 
-def _name_and_region(execution: Execution) -> dict[str, str]:
+def _parse_name_and_region(execution: Execution) -> dict[str, str]:
     """Read ``service.name`` and the region from the ARN of an execution of ``<name>-deploy``."""
     match = re.search(r":states:(?P<region>[^:]+):\d+:execution:(?P<name>.+)-deploy:", execution.id)
     return match.groupdict() if match else {}
 
 
-def _shown(entry: TimelineEntry) -> dict[str, Any]:
-    bad = entry.is_failure or entry.kind == "task"
-    shown = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
-    return {**shown, "bad": True} if bad else shown
+def _serialize_entry(entry: TimelineEntry) -> dict[str, Any]:
+    """Convert a timeline entry to JSON for the page, flagging failures and failed tasks as
+    ``bad``."""
+    is_bad = entry.is_failure or entry.kind == "task"
+    fields = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
+    return {**fields, "bad": True} if is_bad else fields
 
 
 def read_page_model(

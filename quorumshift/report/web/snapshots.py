@@ -47,28 +47,28 @@ STAGES_SAY = {
     "AllowTraffic": "Shifting traffic to green",
     "AfterAllowTraffic": "Moving the votes to green",
 }
-"""What happens at each stage of a deployment."""
-_VOTES_MOVE = "AfterAllowTraffic"
+_HANDOVER_STAGE = "AfterAllowTraffic"
 
 
 class SnapshotSeries:
     """Collects ``frames``: JSON objects, oldest first, with ``at`` (epoch seconds) and those of
     these keys that have changed.
 
-
-    ``says``: what happens, in a few words.
+    ``says``: a short caption that describes what is happening.
     ``traffic``: ``{"blue", "green"}`` in percent.
     ``stages``: the deployment's stages, ``{"name", "status"}``.
     ``alarms``: the names of those in ALARM state.
     ``nodes``: each node with its name, colour, zone, standing, lock, and lag in log entries.
     ``cluster``: ``{"leader", "term", "voters", "healthy", "quorum", "tolerance"}``.
-    ``steps``: of the handover, all of them: ``{"step", "why", "tolerance", "noReturn"}``.
+    ``steps``: the completed and planned steps: ``{"step", "why", "tolerance", "noReturn"}``.
     ``noReturn`` is true of the step from which the quorum needs green.
-    ``votes``: how far it is: ``{"goal", "done", "crossed", "refused"}``; ``done`` counts steps.
+    ``votes``: the handover's progress: ``{"goal", "done", "crossed", "refused"}``. ``done`` counts
+    steps, ``crossed`` means that the quorum needs green, and ``refused`` is why a step failed.
     ``turns``: where the handover changed its goal: ``{"done", "goal", "why"}``.
     ``approval``: ``{"testUrl", "until"}`` while it waits for an approval; empty afterwards.
     ``sides``: in a rolling deployment, the heading of each colour's nodes.
-    ``bakes``, ``verdict``: in that too, whether a node bakes, and ``good`` or the error's name.
+    ``bakes``: in a rolling deployment, whether a node is baking.
+    ``verdict``: in a rolling deployment, ``good`` or the error's name, once that is decided.
 
     A rolling deployment has no ``traffic``, and only those ``steps`` that are done.
     """
@@ -76,77 +76,93 @@ class SnapshotSeries:
     def __init__(self, policy: Policy) -> None:
         self.frames: list[dict[str, Any]] = []
         self._policy = policy
-        self._shown: dict[str, Any] = {}
+        self._current_fields: dict[str, Any] = {}
         self._names: Nodes | None = None
-        self._planned: Iteration | None = None
-        self._done: list[dict[str, Any]] = []
-        self._ahead: list[dict[str, Any]] = []
-        self._turns: list[dict[str, Any]] = []
-        self._before_hook: float | None = None
-        """The last poll before the hook that may ask for an approval of the traffic. That hook's
-        hour is counted from here: rather a poll too early than too late."""
-        self._says = ""
+        self._iteration: Iteration | None = None
+        self._completed_steps: list[dict[str, Any]] = []
+        self._remaining_steps: list[dict[str, Any]] = []
+        self._goal_changes: list[dict[str, Any]] = []
+        self._before_hook_at: float | None = None
+        """The time of the last poll before the traffic approval's hook started. The hook's one-hour
+        timeout is counted from here, so that the displayed deadline is early rather than late."""
+        self._handover_caption = ""
         self._view = View({})
-        """Of the latest event."""
-        self._old: set[str] = set()
-        self._looked = 0.0
+        """The engine-specific view of the latest event's data."""
+        self._old_tasks: set[str] = set()
+        self._observed_at = 0.0
         """When the displayed state of the cluster was observed."""
 
     def take(self, event: Event) -> None:
-        """Add one event of ``deploy``."""
+        """Add a ``deploy`` event. Entering a state sets the caption, and leaving one supplies new
+        data."""
         self._view = view_of(event.document, type(self._view))
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].quiet:
-                self._add(event.at, says=_first_sentence(self._view.comment(event.state)))
-        # A wait ends with the poll before it, which the handover may have superseded.
+                self._add_frame(event.at, says=_get_first_sentence(self._view.comment(event.state)))
+        # A wait state's output repeats the previous poll, and the handover may have newer data.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
-            self._add(event.at, **self._deployment(event.document), **self._approval(event))
+            self._add_frame(
+                event.at, **self._deployment(event.document), **self._track_approval(event)
+            )
 
     def take_handover(self, event: Event) -> None:
-        """Add one event of ``handover``."""
+        """Add a ``handover`` event. Only the output of its observe, plan and act states makes a
+        frame."""
         if event.type is EventType.ENDED:
-            self._says = ""
+            self._handover_caption = ""
         if event.type is not EventType.LEFT or event.state not in (OBSERVE, PLAN, ACT):
             return
         try:
-            found = self._handover(event.state, event.document)
-        except (KeyError, ValueError):  # of another version, or cut off
+            fields = self._track_handover(event.state, event.document)
+        except (KeyError, ValueError):  # the data is truncated, or from another release
             return
-        self._add(event.at, **found)
+        self._add_frame(event.at, **fields)
 
-    def _add(self, at: float, **found: Any) -> None:
-        changed = {key: new for key, new in found.items() if self._shown.get(key) != new}
+    def _add_frame(self, at: float, **fields: Any) -> None:
+        """Append a frame with the fields that have changed, if any have."""
+        changed = {
+            key: value for key, value in fields.items() if self._current_fields.get(key) != value
+        }
         if changed:
-            self._shown |= changed
+            self._current_fields |= changed
             # Two histories are read one after the other, so the later one may be a moment behind.
-            last = self.frames[-1]["at"] if self.frames else 0.0
-            self.frames.append({"at": max(last, round(at, 2)), **changed})
+            previous_at = self.frames[-1]["at"] if self.frames else 0.0
+            self.frames.append({"at": max(previous_at, round(at, 2)), **changed})
 
     def _deployment(self, document: Document) -> dict[str, Any]:
-        found: dict[str, Any] = {}
-        if known := stages(document):
-            found["stages"] = [{"name": one["name"], "status": one["status"]} for one in known]
+        """Build the frame fields that can be read from the ``deploy`` execution's data."""
+        fields: dict[str, Any] = {}
+        if stage_rows := stages(document):
+            fields["stages"] = [
+                {"name": stage["name"], "status": stage["status"]} for stage in stage_rows
+            ]
         if rollout(document):  # ECS reports no stages during a rollback
-            found["says"] = self._says_of(document, known)
+            fields["says"] = self._choose_caption(document, stage_rows)
         if weights := self._view.traffic():
-            found["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
-        if told := alarms(document):
-            found["alarms"] = [str(one["name"]) for one in told if one["ringing"]]
-        found |= self._cluster_of(document)
-        return found | self._view.frame()
+            fields["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
+        if alarm_rows := alarms(document):
+            fields["alarms"] = [str(alarm["name"]) for alarm in alarm_rows if alarm["ringing"]]
+        fields |= self._parse_cluster_fields(document)
+        return fields | self._view.frame()
 
-    def _approval(self, event: Event) -> dict[str, Any]:
-        """What the operator needs for an answer, while the deployment waits for one."""
+    def _track_approval(self, event: Event) -> dict[str, Any]:
+        """Return the ``approval`` field while an approval is pending, and clear the field
+        afterwards."""
         document = event.document
-        status = {one["name"]: one["status"] for one in stages(document)}
-        if self._before_hook is None or status.get(TRAFFIC.stage, "pending") == "pending":
-            self._before_hook = event.at
+        stage_statuses = {stage["name"]: stage["status"] for stage in stages(document)}
+        if (
+            self._before_hook_at is None
+            or stage_statuses.get(TRAFFIC.stage, "pending") == "pending"
+        ):
+            self._before_hook_at = event.at
         if not self._view.waits_for_approval():
-            return {"approval": {}} if "approval" in self._shown else {}
-        until = self._view.approval_ends(self._before_hook)
+            return {"approval": {}} if "approval" in self._current_fields else {}
+        until = self._view.approval_ends(self._before_hook_at)
         return {"approval": {"testUrl": approval(document).test_url, "until": until}}
 
-    def _says_of(self, document: Document, known: list[Document]) -> str:
+    def _choose_caption(self, document: Document, stage_rows: list[Document]) -> str:
+        """Describe what the deployment is doing, or keep the previous caption if nothing
+        applies."""
         stop = get_mapping(document, "stop")
         if stop.get("unstoppable"):
             return "The deployment can no longer be stopped, and will run to completion"
@@ -154,98 +170,147 @@ class SnapshotSeries:
             return f"Rolling back: {rollback}"
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
-        if pause := self._view.waits_for_approval():
-            then = self._view.messages.after_approval(pause)
-            return f"Waiting for approval before {then}"
-        running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
-        if waits := waits_for(document):
-            return waits
-        if running == _VOTES_MOVE and self._says:
-            return self._says
-        if running == _VOTES_MOVE and get_mapping(
+        if approval_point := self._view.waits_for_approval():
+            next_action = self._view.messages.after_approval(approval_point)
+            return f"Waiting for approval before {next_action}"
+        running_stage = next(
+            (str(stage["name"]) for stage in stage_rows if stage["status"] == "running"), ""
+        )
+        if wait_reason := waits_for(document):
+            return wait_reason
+        if running_stage == _HANDOVER_STAGE and self._handover_caption:
+            return self._handover_caption
+        if running_stage == _HANDOVER_STAGE and get_mapping(
             get_mapping(document, "observation"), "analysis"
         ).get("waits"):
             return "Green has all the traffic. Checking its metrics before the handover"
-        if running == _VOTES_MOVE and self._planned is None and _only_blue_is_in(document):
+        if (
+            running_stage == _HANDOVER_STAGE
+            and self._iteration is None
+            and _are_all_members_blue(document)
+        ):
             return "Green has all the traffic, but the blue tasks are still the voters"
-        return STAGES_SAY.get(running, str(self._shown.get("says", "")))
+        return STAGES_SAY.get(running_stage, str(self._current_fields.get("says", "")))
 
-    def _cluster_of(self, document: Document) -> dict[str, Any]:
-        looks = (get_mapping(document, key).get("cluster") for key in ("rollback", "observation"))
-        told = next((look for look in looks if isinstance(look, Mapping)), None)
-        if told is None:
+    def _parse_cluster_fields(self, document: Document) -> dict[str, Any]:
+        """Build the ``nodes`` and ``cluster`` fields from the latest poll, if it has a valid
+        observation.
+
+        The first observation also determines which tasks are displayed as the old version.
+        """
+        candidates = (
+            get_mapping(document, key).get("cluster") for key in ("rollback", "observation")
+        )
+        cluster_json = next(
+            (candidate for candidate in candidates if isinstance(candidate, Mapping)), None
+        )
+        if cluster_json is None:
             return {}
         try:
-            seen = from_json(ClusterObservation, told)
-        except ValueError:  # of another version, or cut off
+            observation = from_json(ClusterObservation, cluster_json)
+        except ValueError:  # the data is truncated, or from another release
             return {}
         if not self._names:
-            self._old = self._view.old_tasks(seen)
-        seen = self._view.coloured(seen, self._old)
-        return self._cluster(seen, get_mapping(verdict(document), "evidence"))
+            self._old_tasks = self._view.old_tasks(observation)
+        observation = self._view.coloured(observation, self._old_tasks)
+        return self._build_cluster_fields(observation, get_mapping(verdict(document), "evidence"))
 
-    def _cluster(self, seen: ClusterObservation, judged: Document) -> dict[str, Any]:
-        """Return the nodes and the cluster's figures; empty if a later observation is already
-        shown, because ``deploy`` carries a stale one from state to state. ``judged``: the verdict's
-        evidence; if empty, it is computed here."""
-        self._names = self._view.names(seen, self._names)
-        if seen.at < self._looked:
+    def _build_cluster_fields(
+        self, observation: ClusterObservation, stored_evidence: Document
+    ) -> dict[str, Any]:
+        """Name any new nodes, and build the ``nodes`` and ``cluster`` fields.
+
+        Return no fields if a later observation is already displayed, because ``deploy`` carries a
+        stale one from state to state. Without ``stored_evidence`` from a health verdict, assess the
+        cluster here.
+        """
+        self._names = self._view.names(observation, self._names)
+        if observation.at < self._observed_at:
             return {}
-        self._looked = seen.at
-        found = judged or to_json(assess(seen, self._policy).evidence)
-        healthy, leader = set(texts(found, "healthy")), str(found.get("leader") or "")
+        self._observed_at = observation.at
+        evidence = stored_evidence or to_json(assess(observation, self._policy).evidence)
+        healthy, leader = set(texts(evidence, "healthy")), str(evidence.get("leader") or "")
         labels = {
-            n.address: self._view.label(n.address, self._names[n.address]) for n in seen.nodes
+            node.address: self._view.label(node.address, self._names[node.address])
+            for node in observation.nodes
         }
         return {
-            "nodes": [labels[n.address] | _node(n, seen, leader, healthy) for n in seen.nodes],
+            "nodes": [
+                labels[node.address] | _serialize_node(node, observation, leader, healthy)
+                for node in observation.nodes
+            ],
             "cluster": {
                 "leader": labels[leader]["name"] if leader in labels else None,
-                "term": found.get("term"),
-                "voters": len(seen.voters),
+                "term": evidence.get("term"),
+                "voters": len(observation.voters),
                 "healthy": len(healthy),
-                "quorum": found.get("quorum"),
-                "tolerance": found.get("tolerance"),
+                "quorum": evidence.get("quorum"),
+                "tolerance": evidence.get("tolerance"),
             },
         }
 
-    def _handover(self, state: str, document: Document) -> dict[str, Any]:
-        """What an iteration of ``handover`` shows. Raises ``KeyError`` and ``ValueError``."""
+    def _track_handover(self, state: str, document: Document) -> dict[str, Any]:
+        """Update the handover's progress from one state's output, and return the frame fields.
+
+        A plan replaces the remaining steps, and a successful action completes the first of them.
+        Raises ``KeyError`` or ``ValueError`` if the output can't be parsed.
+        """
         if state == OBSERVE:
-            return self._cluster(from_json(ClusterState, document["observation"]).cluster, {})
-        refused = ""
+            return self._build_cluster_fields(
+                from_json(ClusterState, document["observation"]).cluster, {}
+            )
+        refusal = ""
         if state == PLAN:
-            before, self._planned = self._planned, from_json(Iteration, document["plan"])
-            if before and before.goal is not self._planned.goal:
-                goal, why = self._planned.goal.value, self._planned.rollback_reason
-                self._turns = [*self._turns, {"done": len(self._done), "goal": goal, "why": why}]
-            self._ahead = [self._row(row) for row in self._planned.plan.path[1:]]
-        elif self._planned is not None:
-            refused = from_json(StepResult, document["act"]).refused
-            if not refused:
-                self._done, self._ahead = [*self._done, *self._ahead[:1]], self._ahead[1:]
-        return self._votes(refused)
+            previous, self._iteration = self._iteration, from_json(Iteration, document["plan"])
+            if previous and previous.goal is not self._iteration.goal:
+                goal, why = self._iteration.goal.value, self._iteration.rollback_reason
+                self._goal_changes = [
+                    *self._goal_changes,
+                    {"done": len(self._completed_steps), "goal": goal, "why": why},
+                ]
+            self._remaining_steps = [
+                self._serialize_step(row) for row in self._iteration.plan.path[1:]
+            ]
+        elif self._iteration is not None:
+            refusal = from_json(StepResult, document["act"]).refused
+            if not refusal:
+                self._completed_steps, self._remaining_steps = (
+                    [*self._completed_steps, *self._remaining_steps[:1]],
+                    self._remaining_steps[1:],
+                )
+        return self._build_handover_fields(refusal)
 
-    def _votes(self, refused: str) -> dict[str, Any]:
-        planned = self._planned
-        if planned is None:
+    def _build_handover_fields(self, refusal: str) -> dict[str, Any]:
+        """Update the handover's caption, and build its frame fields once there is a plan.
+
+        ``refusal`` is why the last step was rejected, or empty.
+        """
+        iteration = self._iteration
+        if iteration is None:
             return {}
-        if planned.decision is IterationDecision.STEP and self._ahead:
-            self._says = f"Moving the votes to {planned.goal}: {self._ahead[0]['step']}"
-        elif planned.decision in (IterationDecision.STEP, IterationDecision.DONE):
-            self._says = f"The {planned.goal} tasks are the voters"
+        if iteration.decision is IterationDecision.STEP and self._remaining_steps:
+            self._handover_caption = (
+                f"Moving the votes to {iteration.goal}: {self._remaining_steps[0]['step']}"
+            )
+        elif iteration.decision in (IterationDecision.STEP, IterationDecision.DONE):
+            self._handover_caption = f"The {iteration.goal} tasks are the voters"
         else:
-            self._says = f"The handover is waiting: {planned.reason}"
+            self._handover_caption = f"The handover is waiting: {iteration.reason}"
         votes = {
-            "goal": planned.goal.value,
-            "done": len(self._done),
-            "crossed": planned.plan.needs_green,
-            "refused": refused,
+            "goal": iteration.goal.value,
+            "done": len(self._completed_steps),
+            "crossed": iteration.plan.needs_green,
+            "refused": refusal,
         }
-        steps = [*self._done, *self._ahead]
-        return {"says": self._says, "steps": steps, "votes": votes, "turns": self._turns}
+        steps = [*self._completed_steps, *self._remaining_steps]
+        return {
+            "says": self._handover_caption,
+            "steps": steps,
+            "votes": votes,
+            "turns": self._goal_changes,
+        }
 
-    def _row(self, row: PathRow) -> dict[str, Any]:
+    def _serialize_step(self, row: PathRow) -> dict[str, Any]:
         return {
             "step": step_text(row.step, self._names) if self._names else "",
             "why": row.step.reason if row.step else "",
@@ -254,27 +319,34 @@ class SnapshotSeries:
         }
 
 
-def _node(node: Node, seen: ClusterObservation, leader: str, healthy: set[str]) -> dict[str, Any]:
-    votes, leading = node.role is RaftRole.VOTER, seen.node(leader)
-    follows = node.report and node.role is not RaftRole.NON_MEMBER and not seen.declared
+def _serialize_node(
+    node: Node, observation: ClusterObservation, leader: str, healthy_voters: set[str]
+) -> dict[str, Any]:
+    """Build a node's entry in a frame. A non-voter counts as healthy if its task is ready."""
+    is_voter, leader_node = node.role is RaftRole.VOTER, observation.node(leader)
+    has_log_position = (
+        node.report and node.role is not RaftRole.NON_MEMBER and not observation.declared
+    )
     return {
         "address": node.address,
         "colour": node.colour.value,
         "zone": node.zone,
-        "standing": "node" if seen.declared and votes else node.role.value,
+        "standing": "node" if observation.declared and is_voter else node.role.value,
         "leads": node.address == leader,
-        "healthy": node.address in healthy if votes else node.ready,
-        "lag": lag_of(node, leading) if follows and leading and leading.report else None,
-        "locked": is_locked(node, seen.at),
+        "healthy": node.address in healthy_voters if is_voter else node.ready,
+        "lag": lag_of(node, leader_node)
+        if has_log_position and leader_node and leader_node.report
+        else None,
+        "locked": is_locked(node, observation.at),
         "ended": node.task is None and not node.ready,
     }
 
 
-def _only_blue_is_in(document: Document) -> bool:
+def _are_all_members_blue(document: Document) -> bool:
     """Whether all members are blue. ECS bakes green in its last stage, before the votes move."""
     members = (node for node in nodes(document) if node["standing"] in ("voter", "learner"))
     return {node["colour"] for node in members} == {"blue"}
 
 
-def _first_sentence(text: str) -> str:
+def _get_first_sentence(text: str) -> str:
     return text.partition(". ")[0].rstrip(".?")
