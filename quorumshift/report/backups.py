@@ -59,7 +59,8 @@ def best_of(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot
     With ``daily``, prefer the newest daily snapshot (only those have a series), because no other
     kind is known to come from the guarded cluster.
     """
-    return next(filter(series_of, snapshots if daily else ()), snapshots[0])
+    newest = snapshots[0]
+    return next(filter(series_of, snapshots), newest) if daily else newest
 
 
 def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple[str, ...]:
@@ -73,8 +74,8 @@ def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple
     ]
     if unlisted_older := before_losses[_MAX_LISTED_SNAPSHOTS:]:
         sentences.append(
-            f"{len(unlisted_older)} more from before a possible data loss are available. The oldest is "
-            f"{_describe_alternative(unlisted_older[-1])}"
+            f"{len(unlisted_older)} more from before a possible data loss are available. "
+            f"The oldest is {_describe_alternative(unlisted_older[-1])}"
         )
     if not series_of(chosen):
         text = "If this snapshot was taken after the data loss, it does not contain the lost data."
@@ -83,7 +84,8 @@ def cautions(chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]) -> tuple
         sentences.append(text)
     newer = snapshots[: snapshots.index(chosen)]
     sentences += (
-        f"A newer option, useful only if it predates the data loss, is {_describe_alternative(snapshot)}"
+        "A newer option, useful only if it predates the data loss, is "
+        f"{_describe_alternative(snapshot)}"
         for snapshot in newer[:_MAX_LISTED_SNAPSHOTS]
     )
     if unlisted_newer := newer[_MAX_LISTED_SNAPSHOTS:]:

@@ -35,13 +35,11 @@ def steps(document: Document) -> list[Document]:
 
     Each has ``kind``, ``address``, ``reason``, ``at``, and ``back``, which is true in the rollback.
     """
-    polls = (
-        get_mapping(document, "observation"),
-        get_mapping(get_mapping(document, "rollback"), "poll"),
-    )
+    deployment_poll = get_mapping(document, "observation")
+    rollback_poll = get_mapping(get_mapping(document, "rollback"), "poll")
     return [
-        {**step, "back": bool(is_rollback)}
-        for is_rollback, poll in enumerate(polls)
+        {**step, "back": is_rollback}
+        for poll, is_rollback in ((deployment_poll, False), (rollback_poll, True))
         for step in _get_valid_rows(poll, "steps", "kind", "address", "reason")
         if isinstance(step.get("at"), (int, float))
     ]
@@ -73,7 +71,8 @@ def phase_text(name: object) -> str:
 def ruled(poll: Document) -> str:
     """Format a poll's or record's reason for waiting, prefixed with the name of any rule that
     blocks the next node."""
-    rule, text = poll.get("rule"), str(poll.get("waitsFor") or "")
+    rule = poll.get("rule")
+    text = str(poll.get("waitsFor") or "")
     return f"{rule}: {text}" if rule and text else text
 
 
@@ -130,11 +129,8 @@ def alarm_remark(document: Document, name: str) -> str:
     """Return the clause to print after a firing alarm that the request has overridden."""
     if alarms_ignored(document):
         return " (all alarms are ignored)"
-    return (
-        " (ignored)"
-        if name in texts(get_mapping(document, "verification"), "ignoredAlarms")
-        else ""
-    )
+    ignored_names = texts(get_mapping(document, "verification"), "ignoredAlarms")
+    return " (ignored)" if name in ignored_names else ""
 
 
 def approval(document: Document, point: ApprovalPoint | None = None) -> Approval:
@@ -178,11 +174,9 @@ def verdict(document: Document) -> Document:
     ``evidence``. The result is empty during a rollback, which has no verdict."""
     if final_verdict := get_mapping(get_mapping(document, "outcome"), "cluster"):
         return final_verdict
-    return (
-        {}
-        if "rollback" in document
-        else get_mapping(get_mapping(document, "observation"), "verdict")
-    )
+    if "rollback" in document:
+        return {}
+    return get_mapping(get_mapping(document, "observation"), "verdict")
 
 
 def build_line(document: Document) -> str:

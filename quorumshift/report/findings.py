@@ -78,21 +78,18 @@ def _report_all(document: Document) -> Iterator[Finding]:
     for check in checks(document):
         text = f"{check['name']}: {pass_or_fail(check['passed'])}. {check['reason']}"
         yield Finding(view.check, f"hook {check['name']}", text, dict(check))
-    metrics_wait = get_mapping(get_mapping(document, "observation"), "analysis").get("waits")
+    poll = get_mapping(document, "observation")
+    metrics_wait = get_mapping(poll, "analysis").get("waits")
     yield Finding("metrics", "analysis", str(metrics_wait or ""))
     yield from _report_alarms(document)
     yield from _report_failed_tasks(document)
     yield from _report_cluster(document)
     if last_poll(document).get("phase") and "outcome" not in document:
         yield Finding("phase", "phase", phase_text(phase(document)), {"phase": phase(document)})
-    yield Finding(
-        "waits", "waits", waits_for(document) and ruled(get_mapping(document, "observation"))
-    )
-    aws_error = str(get_mapping(document, "observation").get("unseen") or "")
-    yield Finding("error", "unseen", aws_error and f"Could not query AWS: {aws_error}")
-    yield from _report_assessment_error(
-        get_mapping(get_mapping(document, "observation"), "meaning")
-    )
+    yield Finding("waits", "waits", ruled(poll) if waits_for(document) else "")
+    aws_error = str(poll.get("unseen") or "")
+    yield Finding("error", "unseen", f"Could not query AWS: {aws_error}" if aws_error else "")
+    yield from _report_assessment_error(get_mapping(poll, "meaning"))
     yield from _report_rollback(document)
     yield from _report_outcome(document)
 
@@ -111,8 +108,8 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
     if other_execution := claim.get("waitsFor"):
         until = datetime.fromtimestamp(claim["until"], UTC)
         text = (
-            f"waiting for the pre-deploy steps of execution {other_execution} to end, which they will by "
-            f"{until:%H:%M} UTC"
+            f"waiting for the pre-deploy steps of execution {other_execution} to end, "
+            f"which they will by {until:%H:%M} UTC"
         )
         if task := claim.get("task"):
             text = (
@@ -130,13 +127,9 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
     revision = get_mapping(document, "revision")
     if revision.get("to"):
         newly_registered = revision.get("registered")
-        origin = (
-            ""
-            if newly_registered is None
-            else " (registered)"
-            if newly_registered
-            else (" (already registered)")
-        )
+        origin = ""
+        if newly_registered is not None:
+            origin = " (registered)" if newly_registered else " (already registered)"
         text = f"{arn_suffix(revision.get('from'))} → {arn_suffix(revision['to'])}{origin}"
         yield Finding("revision", "revision", f"{text}, {revision.get('image')}", dict(revision))
     for text in texts(revision, "warnings"):
@@ -154,10 +147,11 @@ def _report_preparation(document: Document) -> Iterator[Finding]:
         yield Finding("deployment", f"task of {step['name']}", text, dict(step))
     deployment = get_mapping(document, "deployment")
     if deployment.get("id"):
-        origin = ("created by an earlier attempt") if deployment.get("adopted") else "created"
-        origin = ("tracks an ECS deployment") if request.get("follow") else origin
+        origin = "created by an earlier attempt" if deployment.get("adopted") else "created"
+        if request.get("follow"):
+            origin = "tracks an ECS deployment"
         services = ", ".join(texts(deployment, "services"))
-        text = f"{deployment['id']} {origin}{services and f' in {services}'}"
+        text = f"{deployment['id']} {origin}" + (f" in {services}" if services else "")
         yield Finding("deployment", "deployment", text, dict(deployment))
 
 
@@ -183,9 +177,7 @@ def _report_alarms(document: Document) -> Iterator[Finding]:
     for alarm in alarms(document):
         firing_text = f"is in ALARM state{alarm_remark(document, alarm['name'])}"
         quiet_text = (
-            ("is disabled in the deployment group")
-            if alarm.get("off")
-            else ("is not in ALARM state")
+            "is disabled in the deployment group" if alarm.get("off") else "is not in ALARM state"
         )
         status = f"{firing_text}: {alarm.get('reason')}" if alarm["ringing"] else quiet_text
         subject = f"alarm {alarm['name']}"
@@ -234,13 +226,15 @@ def _report_assessment_error(assessment: Document) -> Iterator[Finding]:
 
 def _report_rollback(document: Document) -> Iterator[Finding]:
     """Yield the result of the attempt to stop the deployment, and the progress of its rollback."""
-    stop, rollback = get_mapping(document, "stop"), get_mapping(document, "rollback")
+    stop = get_mapping(document, "stop")
+    rollback = get_mapping(document, "rollback")
     if stop:
-        stop_result = "was stopped" if stop.get("wasRunning") else ("had already ended")
-        stop_result = ("could no longer be stopped") if stop.get("unstoppable") else stop_result
-        stop_result = (
-            ("had already succeeded") if stop.get("progress") == "succeeded" else stop_result
-        )
+        if stop.get("progress") == "succeeded":
+            stop_result = "had already succeeded"
+        elif stop.get("unstoppable"):
+            stop_result = "could no longer be stopped"
+        else:
+            stop_result = "was stopped" if stop.get("wasRunning") else "had already ended"
         yield Finding("stop", "stop", f"the deployment {stop_result}", dict(stop))
     if rollback_id := view_of(document).undone_by(rollback.get("undo")):
         yield Finding(

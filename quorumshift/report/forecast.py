@@ -169,19 +169,20 @@ def reached(
         node = replace(node, report=None) if node.address == stopped_address else node
         role = _get_role(node.address, row)
         is_member = role is not RaftRole.NON_MEMBER
-        unhealthy = node.address in row.unhealthy
+        is_ready = node.ready or is_member or node.address in planned_voters
+        report = None
+        if node.address in row.unhealthy:
+            report = _build_unhealthy_report(node, healthy_report)
+        elif is_member:
+            is_limited = node.address not in capable
+            report = _build_healthy_report(node, healthy_report, limited=is_limited)
         return replace(
             node,
             role=role,
-            ready=node.task is not None
-            and (node.ready or is_member or node.address in planned_voters),
+            ready=node.task is not None and is_ready,
             locked_until=locked_until if node.address in row.locked else None,
             raft_id=_get_raft_id(node) if is_member else None,
-            report=_build_unhealthy_report(node, healthy_report)
-            if unhealthy
-            else _build_healthy_report(node, healthy_report, limited=node.address not in capable)
-            if is_member
-            else None,
+            report=report,
         )
 
     return replace(observation, nodes=tuple(simulate_node(node) for node in observation.nodes))
@@ -425,12 +426,10 @@ def _build_planner_key(node: Node, at: float) -> object:
     )
 
 
-COMMIT, NEW_IMAGE, SCALES = (
-    "a commit is deployed",
-    "the image is new",
-    "the service uses auto scaling",
-)
-"""The conditions of actions that ``quorumshift plan`` cannot evaluate in advance."""
+# Conditions that ``quorumshift plan`` can't evaluate in advance.
+COMMIT = "a commit is deployed"
+NEW_IMAGE = "the image is new"
+SCALES = "the service uses auto scaling"
 
 
 @dataclass(frozen=True, slots=True)
@@ -499,24 +498,22 @@ def changes(
     """
     step_kinds = dict.fromkeys(row.step.kind for row in path if row.step)
     raft_calls = (f"raft:{kind}" for kind in step_kinds if kind not in OF_ECS)
+    hook_calls = ["lambda:InvokeFunction"] if engine.has_async_hooks else []
     return (
         _CLAIM,
-        *[_BUILD] * builds,
+        *([_BUILD] if builds else []),
         _REGISTER,
-        *[_SNAPSHOT] * saves,
+        *([_SNAPSHOT] if saves else []),
         *([_RUN_COMMANDS] if runs_commands else []),
         _SCALING,
         Change(
             f"uses {engine.title} to start green, shift traffic and stop blue", engine.start_calls
         ),
-        *[_INVOKE_CHECKS] * asks,
+        *([_INVOKE_CHECKS] if asks else []),
         _LOCKS,
         Change("moves the votes", ("states:StartExecution", *raft_calls)),
-        *[_STOP_LEADER] * (StepKind.END in step_kinds),
-        Change(
-            "resumes the execution when an event arrives",
-            (*["lambda:InvokeFunction"] * engine.has_async_hooks, *_WAKE_CALLS),
-        ),
+        *([_STOP_LEADER] if StepKind.END in step_kinds else []),
+        Change("resumes the execution when an event arrives", (*hook_calls, *_WAKE_CALLS)),
         _LOG_AND_NOTIFY,
     )
 
@@ -596,6 +593,7 @@ def preview_handover(
     objective = Objective(colour, dialect, policy)
     next_plan = plan(cluster, goal_for(cluster, colour), dialect, policy)
     if next_plan.decision is PlanDecision.STEP and not next_plan.path:
+        # The next step only maintains locks, so show the path that follows it.
         next_plan = replace(
             next_plan, path=_restore_current_locks(objective.plan(cluster).path, cluster)
         )

@@ -159,7 +159,8 @@ def _predict_losses(row: PathRow, addresses: Sequence[str]) -> TaskLosses:
     for address in addresses:
         tolerance = row.without(frozenset({address}))
         outlook = PredictedOutcome.WAITS if address in roles else PredictedOutcome.GOES_ON
-        outlook = PredictedOutcome.QUORUM_LOST if tolerance < 0 else outlook
+        if tolerance < 0:
+            outlook = PredictedOutcome.QUORUM_LOST
         role = roles.get(address, RaftRole.NON_MEMBER)
         losses.append(TaskLoss(address, role, tolerance, address == row.leader, outlook))
     return tuple(losses)
@@ -179,7 +180,9 @@ class _Simulation:
         policy: Policy,
         managed: bool,
     ) -> None:
-        self._dialect, self._policy, self._managed = dialect, policy, managed
+        self._dialect = dialect
+        self._policy = policy
+        self._managed = managed
         self._services = {service.name: service for service in services}
         outdated = {task for service in services for task in service.outdated}
         coloured = (
@@ -219,10 +222,11 @@ class _Simulation:
         Each round applies the planner's step. Without a step, it ends the bake once all voters are
         healthy (``move.whole``), lets a starting task become healthy, or lets ECS act.
         """
-        if self.facts.known:
+        if self.facts.known:  # the member list and the leader are known
             self._add_row(None)
         for _ in range(_MAX_MOVES_PER_NODE * (len(self.observation.nodes) + 1)):
-            analysis, services = self.facts, list(self._services.values())
+            analysis = self.facts
+            services = list(self._services.values())
             gate = self._find_bake_gate(analysis) if bakes else None
             move = next_move(analysis, services, gate, managed=self._managed)
             if not analysis.known:
@@ -368,9 +372,12 @@ class _Simulation:
         self._services[service.name] = replace(
             service, tasks=service.tasks - {node.task}, outdated=service.outdated - {node.task}
         )
-        is_member, leads = node.role is not RaftRole.NON_MEMBER, node.address == self._leader
-        restarts = is_member and len(self._services[service.name].tasks) < service.desired
-        restarts = restarts if self.observation.declared else is_member
+        is_member = node.role is not RaftRole.NON_MEMBER
+        leads = node.address == self._leader
+        restarts = is_member
+        if is_member and self.observation.declared:
+            # A declared node only counts as restarting if its replacement hasn't started yet.
+            restarts = len(self._services[service.name].tasks) < service.desired
         self.order.append(NodeTurn(node.address, service.name, restarts, leads))
         self._unhealthy.add(node.address)
         dead = Node(node.address, Colour.NONE, node.role, raft_id=node.raft_id)
@@ -393,7 +400,8 @@ class _Simulation:
 
         Each member keeps its own obstacles to leaving: ``sole_copies`` and ``cannot_leave``.
         """
-        leader, template = self.observation.node(self._leader), self._report_template
+        leader = self.observation.node(self._leader)
+        template = self._report_template
         if template is None or not (leader or self.observation.declared):
             return
 
@@ -418,7 +426,8 @@ class _Simulation:
     def _add_row(self, step: Step | None) -> None:
         """Append the simulated state after ``step`` to the path. Pass ``None`` for the initial
         state."""
-        observation, voters = self.observation, self.observation.voters
+        observation = self.observation
+        voters = self.observation.voters
         healthy = [node for node in voters if node.address not in self._unhealthy]
         quorum_size = quorum(len(voters))
 
@@ -487,21 +496,20 @@ def as_text(
     names = {row.address: row.name for row in as_shown(rows)}
     nodes = NamedNodes(preview.observation, names)
     step_prefix = f"{step_text(plan.step, nodes)}. " if plan.step else ""
-    intro = [
-        heading,
-        f"{HEADS[plan.decision]}: {step_prefix}{replace_addresses_with_names(plan.sentence, names)}",
-    ]
+    reason = replace_addresses_with_names(plan.sentence, names)
+    intro = [heading, f"{HEADS[plan.decision]}: {step_prefix}{reason}"]
     if not preview.safe:
         intro.append("No more nodes will be unlocked until this is resolved.")
     if preview.irreversible:
         intro.append("This deployment cannot be rolled back once the last old voter is removed.")
     restarted = [nodes[turn.address] for turn in preview.order if turn.restarts]
+    bake_text = (
+        f"the first new node must stay healthy for {preview.bake_seconds} s before the "
+        "next is replaced"
+    )
     details = {
         "order": summary(preview),
-        "baking": f"the first new node must stay healthy for {preview.bake_seconds} s before the "
-        "next is replaced"
-        if preview.bake_seconds
-        else "",
+        "baking": bake_text if preview.bake_seconds else "",
         "takes": duration_text,
         "waits": ", ".join(
             f"{nodes[node.address]} ({node.rule})" for node in preview.due if node.rule
@@ -576,4 +584,4 @@ def _format_steps_table(path: Sequence[PathRow], nodes: Nodes, width: int) -> li
         for symbol, meaning in LEGEND.items()
         if any(symbol in line for line in lines)
     ]
-    return lines + ["   ".join(legend)] * bool(legend)
+    return [*lines, "   ".join(legend)] if legend else lines

@@ -96,13 +96,8 @@ class GuardView(View):
 
     def named(self, text: str) -> str:
         """Replace the node addresses in ``text`` with the nodes' names."""
-        return replace_addresses_with_names(
-            text,
-            {
-                address: str(get_mapping(self._labels, address).get("name", address))
-                for address in self._labels
-            },
-        )
+        names = {key: str(get_mapping(self._labels, key).get("name", key)) for key in self._labels}
+        return replace_addresses_with_names(text, names)
 
     def first_verdict(self, verdict: Document) -> str:
         """Describe the cluster's health before the deployment, writing "one leader" in place of the
@@ -168,9 +163,8 @@ class GuardView(View):
     def approval_ends(self, asked_at: float) -> float:
         """Return the deployment's own deadline in epoch seconds, since an approval can wait until
         then."""
-        began = get_mapping(get_mapping(self.document, "observation"), "memory").get(
-            "began", asked_at
-        )
+        history = get_mapping(get_mapping(self.document, "observation"), "memory")
+        began = history.get("began", asked_at)
         return float(began + get_mapping(self.document, "timing").get("deadlineSeconds", 0))
 
     def frame(self) -> dict[str, Any]:
@@ -190,7 +184,7 @@ class GuardView(View):
         if not (completed := steps(self.document)):
             return extras
         forward_count = sum(not step["back"] for step in completed)
-        cause = assessment.get("cause") or ""
+        turn = {"done": forward_count, "goal": "blue", "why": assessment.get("cause") or ""}
         return extras | {
             "steps": [
                 {
@@ -200,7 +194,7 @@ class GuardView(View):
                 for step in completed
             ],
             "votes": {"done": len(completed)},
-            "turns": [{"done": forward_count, "goal": "blue", "why": cause}] * self._has_turned(),
+            "turns": [turn] if self._has_turned() else [],
         }
 
     def names(self, seen: ClusterObservation, before: Nodes | None) -> Nodes:
@@ -214,7 +208,8 @@ class GuardView(View):
         services that haven't been updated yet, so correct those, except during a rollback.
         """
         nodes = super().observed_nodes()
-        if self.sides()["green"] != self.new:
+        is_rollback = self.sides()["green"] != self.new
+        if is_rollback:
             return nodes
         old = {key for key in self._labels if get_mapping(self._labels, key).get("new") is False}
         return [
@@ -231,9 +226,9 @@ class GuardView(View):
         until their turn. ECS can't have replaced the voters that are locked in the first
         observation, so those run the old version.
         """
-        record = get_mapping(
-            get_mapping(get_mapping(self.document, "deployment"), "cache"), "record"
-        )
+        cache = get_mapping(get_mapping(self.document, "deployment"), "cache")
+        record = get_mapping(cache, "record")
+        # "targets" has an entry for each updated service, and "before" for every service.
         if len(get_mapping(record, "targets")) >= len(get_mapping(record, "before")):
             return set()
         return {voter.task for voter in first.voters if voter.task and is_locked(voter, first.at)}
@@ -262,7 +257,8 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
     """Summarize a rolling deployment's progress for its JSON record. Each stage stands for one
     node."""
     document = position.document
-    state, rollback = DeployState.read(document), get_mapping(document, "rollback")
+    state = DeployState.read(document)
+    rollback = get_mapping(document, "rollback")
     node_statuses = [stage["status"] for stage in stages(document)]
     wait_reason = waits_for(document) or str(rollback.get("reason") or "")
     rollouts = (rollout(document), get_mapping(rollback, "rollout"))

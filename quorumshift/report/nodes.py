@@ -46,12 +46,15 @@ class Nodes:
             ]
             used_addresses = set() if colour is Colour.NONE else set(named_tasks.values())
             unnamed = [
-                at for at in addresses if at in used_addresses or not self._is_named(at, colour)
+                address
+                for address in addresses
+                if address in used_addresses or not self._is_named(address, colour)
             ]
             numbers = (int(name[1:]) for name in self._names.values() if name.startswith(letter))
             last_number = max(numbers, default=0)
-            for at, address in enumerate(sorted(unnamed, key=_natural_sort_key), last_number + 1):
-                self._names[address] = f"{letter}{at}"
+            unnamed.sort(key=_natural_sort_key)
+            for number, address in enumerate(unnamed, last_number + 1):
+                self._names[address] = f"{letter}{number}"
         self.order = sorted(
             self._names, key=lambda address: _natural_sort_key(self._names[address])
         )
@@ -113,7 +116,8 @@ class NamedNodes(Nodes):
 
     def __init__(self, observation: ClusterObservation, names: Mapping[str, str]) -> None:
         super().__init__(observation)
-        self._names, self.order = dict(names), list(names)
+        self._names = dict(names)
+        self.order = list(names)
 
     def _follows(self, one: str, other: str, marks: dict[str, str]) -> bool:
         return False  # these names form no range
@@ -156,7 +160,7 @@ class NodeRow:
     stopping: bool
     """Whether AWS is stopping its task."""
     locked_until: float | None
-    """When its lock expires, in epoch seconds, or ``None`` if it isn't locked."""
+    """When its lock ends, in epoch seconds; ``None``: it is not locked."""
     ours: bool
     """Whether quorumshift set the lock."""
     why_unlocked: str
@@ -219,7 +223,12 @@ def node_rows(
     names = Nodes(observation)
     health = health_of(observation, policy)
     reasons = unlocked_votes(observation, policy, deploying=deploying, why_released=why_released)
-    nodes = {node.address: node for node in observation.nodes}
+    by_address = {node.address: node for node in observation.nodes}
+    ordered = {address: by_address[address] for address in names.order}
+
+    def describe_readiness(node: Node) -> str:
+        return "ready" if node in health.healthy else "not ready"
+
     return tuple(
         NodeRow(
             name=names[address],
@@ -233,10 +242,9 @@ def node_rows(
             locked_until=node.locked_until if is_locked(node, observation.at) else None,
             ours=has_our_lock(node, observation.at),
             why_unlocked=reasons.get(address, ""),
-            readiness=("ready" if node in health.healthy else "not ready") * observation.declared,
+            readiness=describe_readiness(node) if observation.declared else "",
         )
-        for address in names.order
-        for node in [nodes[address]]
+        for address, node in ordered.items()
     )
 
 
@@ -253,15 +261,19 @@ def count_line(
     desired_note = (
         f" ({observation.desired} desired)" if len(serving) != observation.desired else ""
     )
+    line = f"{_tasks(running)}{desired_note}"
     if observation.declared:
-        return f"{_tasks(running)}{desired_note}"
-    line = f"{_tasks(running)}{desired_note}, {len(observation.voters)} voting (target {observation.desired_voters})"
-    if observation.read_replicas:
-        line += f"; learners outside the service (left unchanged): {and_list(observation.read_replicas)}"
+        return line
+    line += f", {len(observation.voters)} voting (target {observation.desired_voters})"
+    if replicas := observation.read_replicas:
+        line += f"; learners outside the service (left unchanged): {and_list(replicas)}"
     if observation.more_votes_at is None:
         return line
     resume_time = datetime.fromtimestamp(observation.more_votes_at, UTC)
-    return f"{line}; no more voters are added until {resume_time:%H:%M}Z, because the service was scaled in"
+    return (
+        f"{line}; no more voters are added until {resume_time:%H:%M}Z, "
+        "because the service was scaled in"
+    )
 
 
 def node_table(
@@ -315,16 +327,10 @@ def lock_remarks(rows: Sequence[NodeRow]) -> list[str]:
     externally_protected = [
         row.name for row in rows if row.locked_until is not None and not row.ours
     ]
-    return [
-        *sentences,
-        *(
-            [
-                f"{_join_with_verb(externally_protected)} under scale-in protection that quorumshift did not set."
-            ]
-            if externally_protected
-            else []
-        ),
-    ]
+    if externally_protected:
+        subject = _join_with_verb(externally_protected)
+        sentences.append(f"{subject} under scale-in protection that quorumshift did not set.")
+    return sentences
 
 
 def _join_with_verb(names: Sequence[str]) -> str:

@@ -94,10 +94,12 @@ def status_page(
     due = from_json(DuePlan, status["due"]).text if status.get("due") else ""
     hides_last_deployment = status["deployment"] or status["execution"] or status.get("observeOnly")
     snapshots = status.get("snapshots")
+    has_several_services = len({row.service for row in nodes} - {""}) > 1
+    is_rolling = "hold" in status
     rows = [
-        ("service", "" if len({row.service for row in nodes} - {""}) > 1 else status["service"]),
+        ("service", "" if has_several_services else status["service"]),
         ("revision", _describe_serving_revision(status["serving"])),
-        *(_build_rolling_rows(status) if "hold" in status else _build_blue_green_rows(status)),
+        *(_build_rolling_rows(status) if is_rolling else _build_blue_green_rows(status)),
         ("approval", _describe_pending_approval(status["deployment"] or {})),
         ("traffic", _format_traffic(status["deployment"])),
         ("execution", _describe_execution(status["execution"])),
@@ -147,15 +149,13 @@ def _build_blue_green_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
 def _build_rolling_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Build the status rows for a rolling deployment that is only observed, held, absent or
     running."""
-    deployment, execution, hold = status["deployment"], status["execution"], status["hold"]
+    deployment = status["deployment"]
+    execution = status["execution"]
+    hold = status["hold"]
     progress = get_mapping(execution or {}, "nodeByNode")
     if services := status.get("observing"):
-        return [
-            (
-                "deployment",
-                f"in progress in {', '.join(services)}; a report is sent when it finishes",
-            )
-        ]
+        text = f"in progress in {', '.join(services)}; a report is sent when it finishes"
+        return [("deployment", text)]
     if hold and not execution:
         text = f"{hold['deployment']} is HELD: {hold['cause']}. The voters stay locked."
         return [("deployment", text)]
@@ -205,7 +205,8 @@ def _describe_execution(execution: Mapping[str, Any] | None) -> str:
         return ""
     initiator = execution["request"].get("initiator")
     attribution = f", started by {initiator}" if initiator else ""
-    attribution += f"; {stop.text()}" if (stop := stop_request(execution)) else ""
+    if stop := stop_request(execution):
+        attribution += f"; {stop.text()}"
     return (
         f"{execution['execution']} at {execution['state'] or 'the start'} for "
         f"{clock(execution['seconds'])}: {what(execution['request'])}{attribution}; follow it with "
@@ -228,14 +229,9 @@ def _describe_cluster_health(status: Mapping[str, Any]) -> str:
     """
     if status["cluster"] is None:
         return f"unknown: {status['trouble']}"
-    is_waiting_or_held = get_mapping(status["execution"] or {}, "nodeByNode").get(
-        "waitsFor"
-    ) or status.get("hold")
-    if (
-        is_waiting_or_held
-        and not status["gaps"]
-        and status["cluster"]["decision"] != Decision.PROCEED
-    ):
+    progress = get_mapping(status["execution"] or {}, "nodeByNode")
+    is_waiting = progress.get("waitsFor") or status.get("hold")
+    if is_waiting and not status["gaps"] and status["cluster"]["decision"] != Decision.PROCEED:
         return ""
     return " ".join(status["cluster"]["reasons"])
 
@@ -280,13 +276,12 @@ def actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
     header = ("time (UTC)", "action", "node", "by", "why")
     lines, *rows = stacked([header, *map(_format_action_row, actions)], width)
     for row_lines, action in zip(rows, actions, strict=True):
-        lines += row_lines[:-1]
-        is_too_wide = length(row_lines[-1]) > width
-        lines += (
-            wrap_with_prefix("  ", action.why, width)
-            if is_too_wide
-            else filter(None, row_lines[-1:])
-        )
+        *leading_lines, last_line = row_lines
+        lines += leading_lines
+        if length(last_line) > width:
+            lines += wrap_with_prefix("  ", action.why, width)
+        elif last_line:
+            lines.append(last_line)
         if action.result != "ok":
             lines += wrap_with_prefix("  ", f"FAILED: {action.detail}".rstrip(": "), width)
     return "\n".join(lines)
@@ -304,9 +299,8 @@ def _format_action_row(action: LoggedAction) -> tuple[str, ...]:
 def _list_history_remarks(record: Mapping[str, Any]) -> list[str]:
     """List why an automatic node-maintenance execution started, and who stopped the execution and
     why, where those apply."""
-    maintenance_reason = str(record["execution"]).startswith(f"{DUE}-") and record["request"].get(
-        "description"
-    )
+    is_maintenance = str(record["execution"]).startswith(f"{DUE}-")
+    maintenance_reason = record["request"].get("description") if is_maintenance else ""
     stop = stop_request(record)
     return [text for text in (str(maintenance_reason or ""), stop.text() if stop else "") if text]
 
@@ -326,8 +320,8 @@ def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
         return ""
     error_note = f" ({last['error']})" if last["error"] else ""
     return (
-        f"this image was rolled back when it was deployed on {_format_start_minute(last)} UTC{error_note}; "
-        f"`quorumshift report {last['execution']}` shows what happened"
+        f"this image was rolled back when it was deployed on {_format_start_minute(last)} "
+        f"UTC{error_note}; `quorumshift report {last['execution']}` shows what happened"
     )
 
 
@@ -372,7 +366,7 @@ def preview_page(preview: Preview, rollout_rows: Sequence[tuple[str, str]] = ())
     """
     bake_minutes = 0 if preview.irreversible else preview.bake_minutes
     rows = [
-        ("account", preview.account and f"{preview.account} in {preview.region}"),
+        ("account", f"{preview.account} in {preview.region}" if preview.account else ""),
         ("request", preview.asked),
         ("stops", f"{preview.replaces}: {_PREEMPTION_NOTE}" if preview.replaces else ""),
         ("from", arn_suffix(preview.before)),
@@ -438,8 +432,8 @@ def _describe_traffic_steps(steps: Sequence[TrafficStep]) -> str:
         return f"green {first.green}% immediately, {last.green}% after {last.minute} min"
     interval_minutes = steps[1].minute - first.minute
     return (
-        f"green {first.green}% immediately, {first.green}% more every {interval_minutes} min, {last.green}% "
-        f"after {last.minute} min"
+        f"green {first.green}% immediately, {first.green}% more every {interval_minutes} min, "
+        f"{last.green}% after {last.minute} min"
     )
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
-from quorumshift.domain import text as shown
+from quorumshift.domain import text as text_format
 from quorumshift.domain.cluster.health import limited_nodes
 from quorumshift.domain.cluster.observation import Colour, RaftRole
 from quorumshift.domain.deployment.strategy import risk_of_baking
@@ -57,7 +57,7 @@ def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
         for symbol, meaning in LEGEND.items()
         if any(symbol in line for line in lines)
     ]
-    return lines + ["   ".join(legend)] * bool(legend)
+    return [*lines, "   ".join(legend)] if legend else lines
 
 
 def step_text(step: Step | None, nodes: Nodes) -> str:
@@ -88,7 +88,7 @@ def row_cells(index: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
     """Format the cells of one row of the path, marking locked and unhealthy nodes as in the
     legend."""
     suffixes: dict[str, str] = {
-        address: "*" * (address in row.locked) + "!" * (address in row.unhealthy)
+        address: ("*" if address in row.locked else "") + ("!" if address in row.unhealthy else "")
         for address in (*row.voters, *row.learners)
     }
     return (
@@ -148,13 +148,13 @@ def grid(
         ["step", *(step_text(row.step, nodes) for row in rows)],
     ]
     lines = wrap_with_prefix("", title, width)
-    for index, block in enumerate(
-        _split_into_blocks(node_columns, width - sum(map(_measure_column, label_columns)) - 1)
-    ):
-        lines += [""] * bool(index) + columns(list(zip(*label_columns, *block, strict=True)), 2)
-    return lines + _format_loss_legend(
-        {text for column in node_columns for text in column[1:]}, meanings, width
-    )
+    block_width = width - sum(map(_measure_column, label_columns)) - 1
+    for index, block in enumerate(_split_into_blocks(node_columns, block_width)):
+        if index > 0:
+            lines.append("")
+        lines += columns(list(zip(*label_columns, *block, strict=True)), 2)
+    used_cells = {text for _name, *column in node_columns for text in column}
+    return lines + _format_loss_legend(used_cells, meanings, width)
 
 
 def cell(loss: TaskLoss) -> str:
@@ -214,12 +214,13 @@ _LOCK_COVER_DESCRIPTIONS = {
 
 
 def as_json(preview: PlanPreview) -> str:
-    return shown.as_json(to_json(preview))
+    return text_format.as_json(to_json(preview))
 
 
 def as_text(preview: PlanPreview, width: int = WIDTH) -> str:
     """Format the whole plan, wrapping text to ``width``. Tables may be wider if they have to be."""
     nodes = Nodes(preview.observation)
+    rows = _nodes(preview)
     parts = [
         [line for text in _head(preview, nodes) for line in wrap_with_prefix("", text, width)],
         [
@@ -227,7 +228,7 @@ def as_text(preview: PlanPreview, width: int = WIDTH) -> str:
             for name, text in _build_detail_rows(preview, nodes)
             for line in labelled(name, text, width)
         ],
-        node_table(rows := _nodes(preview), preview.imagined, width),
+        node_table(rows, preview.imagined, width),
         [line for text in lock_remarks(rows) for line in wrap_with_prefix("", text, width)],
     ]
     path = preview.plan.path
@@ -318,7 +319,8 @@ def _nodes(preview: PlanPreview) -> tuple[NodeRow, ...]:
 
 def _build_detail_rows(preview: PlanPreview, nodes: Nodes) -> list[tuple[str, str]]:
     """Build the (label, text) rows above the node table. Rows with empty text aren't printed."""
-    plan, policy = preview.plan, preview.policy
+    plan = preview.plan
+    policy = preview.policy
     return [
         ("nodes", count_line(preview.observation, preview.imagined)),
         ("for", f"deployment {preview.deployment}" if preview.deployment else ""),
@@ -346,8 +348,8 @@ def _describe_limited_nodes(preview: PlanPreview, nodes: Nodes) -> str:
     if not addresses:
         return ""
     return (
-        f"{nodes.group(addresses, {})} can add and promote members, but cannot remove them or transfer "
-        "leadership"
+        f"{nodes.group(addresses, {})} can add and promote members, but cannot remove them or "
+        "transfer leadership"
     )
 
 
@@ -372,13 +374,15 @@ def _describe_goal(preview: PlanPreview, nodes: Nodes) -> str:
                 f"leadership cannot be transferred, so step {index} stops the leader's task and "
                 "writes pause for one election"
             )
-    return f"{text} in {counted(len(rows) - 1, 'step')}; minimum fault tolerance {min_tolerance}; {leader_note}"
+    step_count = counted(len(rows) - 1, "step")
+    return f"{text} in {step_count}; minimum fault tolerance {min_tolerance}; {leader_note}"
 
 
 def _format_changes(preview: PlanPreview, width: int) -> list[str]:
     lines = ["What the deployment does, and the API calls it makes"] if preview.changes else []
     for change in preview.changes:
-        lines.append(f"  {change.does}{change.only_if and f', if {change.only_if}'}")
+        condition = f", if {change.only_if}" if change.only_if else ""
+        lines.append(f"  {change.does}{condition}")
         lines += labelled("", " ".join(change.calls), width)
     return lines
 

@@ -105,22 +105,23 @@ def title(document: Document, heading: str = "") -> str:
     """
     result = ExecutionResult(document["ending"])
     remark = _REMARKS.get(result)
-    if result in (ExecutionResult.REFUSED, ExecutionResult.SKIPPED) and document.get(
-        "ranPreDeploy"
-    ):
+    never_started = result in (ExecutionResult.REFUSED, ExecutionResult.SKIPPED)
+    if never_started and document.get("ranPreDeploy"):
         remark = f"nothing was deployed, but {PRE_DEPLOY_REMAINS}"
     if result is ExecutionResult.REFUSED and document.get("replaces"):
         remark = f"deployment {document['replaces']} had already been preempted"
     if get_mapping(document, "nodeByNode").get("held"):
         remark = "the voters stay locked"
     remarks = "; ".join(filter(None, (document.get("error"), remark)))
-    return f"{heading or head(document)}{remarks and f' ({remarks})'}"
+    heading = heading or head(document)
+    return f"{heading} ({remarks})" if remarks else heading
 
 
 def head(document: Document) -> str:
     """Describe the result in a word or two. Only rolling deployments are restored, superseded or
     held."""
-    result, rolling = ExecutionResult(document["ending"]), get_mapping(document, "nodeByNode")
+    result = ExecutionResult(document["ending"])
+    rolling = get_mapping(document, "nodeByNode")
     if result is ExecutionResult.DEPLOYED and rolling.get("restores"):
         return "Restored"
     if result is ExecutionResult.ROLLED_BACK and rolling.get("superseded"):
@@ -140,8 +141,10 @@ def _build_summary(document: Document, state: DeployState) -> str:
 
     Otherwise return an empty string, and the title shows the new revision.
     """
-    heading, rolling = head(document), get_mapping(document, "nodeByNode")
-    names, result = view_of(state.data).versions(state), document["ending"]
+    heading = head(document)
+    rolling = get_mapping(document, "nodeByNode")
+    names = view_of(state.data).versions(state)
+    result = document["ending"]
     was_replaced = rolling.get("superseded") or REPLACED in (
         document["error"],
         get_mapping(get_mapping(state.data, "observation"), "meaning").get("error"),
@@ -149,15 +152,16 @@ def _build_summary(document: Document, state: DeployState) -> str:
     if state.restores:
         is_done = result == ExecutionResult.DEPLOYED and not state.outcome.left_out
         return f"{heading}: {'' if is_done else 'unfinished rollback to '}{names.old}"
-    ran_to_completion = result == ExecutionResult.DEPLOYED or (
-        state.stop and state.stop.unstoppable
-    )
     ran_to_completion = (
-        ran_to_completion or get_mapping(state.data, "stop").get("progress") == "succeeded"
+        result == ExecutionResult.DEPLOYED
+        or (state.stop and state.stop.unstoppable)
+        or get_mapping(state.data, "stop").get("progress") == "succeeded"
     )
-    no_rollback = state.stop and state.stop.no_rollback and not state.rollback.undo
-    stopped_without_rollback = no_rollback or (state.stop and state.stop.nothing_to_undo)
-    stopped_without_rollback = stopped_without_rollback and result != ExecutionResult.ROLLED_BACK
+    stopped_without_rollback = (
+        state.stop
+        and ((state.stop.no_rollback and not state.rollback.undo) or state.stop.nothing_to_undo)
+        and result != ExecutionResult.ROLLED_BACK
+    )
     if state.stop and not (was_replaced or ran_to_completion or stopped_without_rollback):
         verbs = {ExecutionResult.ROLLED_BACK: heading, ExecutionResult.RUNNING: "Rolling back"}
         return names.rollback_title(verbs.get(result, f"{heading} while rolling back"), state)
@@ -205,7 +209,8 @@ def failure_of(execution: Execution, position: Position) -> Failure:
 
 def next_command(execution: Execution, position: Position) -> Command:
     """Choose the command that the operator most likely needs next."""
-    result, state = ending(execution.status, position), DeployState.read(position.document)
+    result = ending(execution.status, position)
+    state = DeployState.read(position.document)
     view = view_of(position.document)
     if result is ExecutionResult.RUNNING:
         if view.waits_for_approval():
@@ -225,13 +230,17 @@ def next_command(execution: Execution, position: Position) -> Command:
 def facts(document: Document) -> dict[str, str]:
     """Map a label to the display text of each detail in a record, omitting those that don't
     apply."""
-    request, revision = document["request"], get_mapping(document, "revision")
+    request = document["request"]
+    revision = get_mapping(document, "revision")
     rolling = get_mapping(document, "nodeByNode")
-    override_reason, stop = request.get("overrideFreeze"), stop_request(document)
+    override_reason = request.get("overrideFreeze")
+    stop = stop_request(document)
     # Up to 0.6.0, executions didn't record whether there was a freeze. Keep an operator's reason.
     overrode_freeze = document.get("overrodeFreeze", override_reason not in AUTOMATIC_OVERRIDES)
     image = str(revision.get("image") or "")
     is_digest_in_title = shows_digest_of(document.get("summary", ""), image)
+    hides_image = is_digest_in_title and (document["cause"] or rolling.get("restores"))
+    is_running = document["ending"] == ExecutionResult.RUNNING
     ignored = ", ".join(document.get("ignoredAlarms") or ())
     rows = {
         "request": what(request),
@@ -239,23 +248,21 @@ def facts(document: Document) -> dict[str, str]:
         "comment": request.get("description"),
         "stopped by": stop and stop.by,
         "reason": stop and stop.reason,
-        "freeze": overrode_freeze and override_reason and f"overridden: {override_reason}",
-        "alarms": ignored and f"ignored: {ignored}",
+        "freeze": f"overridden: {override_reason}" if overrode_freeze and override_reason else "",
+        "alarms": f"ignored: {ignored}" if ignored else "",
         "replaces": document.get("replaces"),
         "from": arn_suffix(revision.get("from")),
         "to": arn_suffix(revision.get("to")),
-        "image": ""
-        if is_digest_in_title and (document["cause"] or rolling.get("restores"))
-        else image,
+        "image": "" if hides_image else image,
         "traffic": view_of(document).request().get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
-        "state": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
-        "phase": document["ending"] == ExecutionResult.RUNNING and phase_text(rolling.get("phase")),
+        "state": document["state"] if is_running else "",
+        "phase": phase_text(rolling.get("phase")) if is_running else "",
         "waits": ruled(rolling),
         "started": document["started"],
         "took": clock(document["seconds"]),
-        "next": document["cause"] and document.get("next"),
+        "next": document.get("next") if document["cause"] else "",
     }
     return {name: str(text) for name, text in rows.items() if text}
 
@@ -265,7 +272,8 @@ def record(execution: Execution, position: Position, now: float) -> dict[str, An
 
     ``now``, in epoch seconds, is used for the duration of an execution that's still running.
     """
-    document, view = position.document, view_of(position.document)
+    document = position.document
+    view = view_of(position.document)
     state = DeployState.read(document)
     end = now if execution.stopped is None else execution.stopped
     fields = {

@@ -30,7 +30,8 @@ def answers(status: Status) -> dict[str, Any]:
     ``quorum`` is ``None`` if it's unknown. Advice that's already in ``status`` takes precedence.
     """
     evidence = get_mapping(get_mapping(status, "cluster"), "evidence")
-    tolerance, quorum = evidence.get("tolerance"), None
+    tolerance = evidence.get("tolerance")
+    quorum = None
     if status.get("quorum") is False or any(
         gap["code"] == QUORUM_LOST for gap in status.get("gaps", ())
     ):
@@ -55,7 +56,8 @@ def command_in(advice: str) -> str | None:
 def answer_rows(status: Status) -> list[tuple[str, str]]:
     """Format the three answers as (label, text) rows, below any notice that the guard is unlocked,
     paused or only observing."""
-    summary, evidence = answers(status), get_mapping(get_mapping(status, "cluster"), "evidence")
+    summary = answers(status)
+    evidence = get_mapping(get_mapping(status, "cluster"), "evidence")
     healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
     if is_declared(evidence):
         is_healthy = status["cluster"]["decision"] == Decision.PROCEED
@@ -65,9 +67,8 @@ def answer_rows(status: Status) -> list[tuple[str, str]]:
         )
     elif summary["quorum"]:
         quorum = f"OK: {healthy} of {voters} voters healthy ({evidence['quorum']} required)"
-        spare = {0: "NO more nodes", 1: "1 more node"}.get(
-            n := summary["tolerance"], f"{n} more nodes"
-        )
+        count = summary["tolerance"]
+        spare = {0: "NO more nodes", 1: "1 more node"}.get(count, f"{count} more nodes")
         tolerance = f"{spare} can fail without losing quorum"
     elif summary["quorum"] is False:
         quorum, tolerance = "LOST: the cluster cannot accept writes", "none"
@@ -110,7 +111,8 @@ def _advise_while_deploying(status: Status) -> str:
 
 def _choose_advice(status: Status, quorum: bool | None) -> str:
     """Choose what the operator should do next, checking the most urgent conditions first."""
-    execution, deployment = get_mapping(status, "execution"), get_mapping(status, "deployment")
+    execution = get_mapping(status, "execution")
+    deployment = get_mapping(status, "deployment")
     if status["cluster"] is None:
         return "run `quorumshift doctor`"
     if quorum is False:

@@ -193,8 +193,6 @@ def has_reached(document: Document, point: str) -> bool:
     finished_stages = [
         stage["name"] for stage in stages(document) if stage["status"] == StageStatus.DONE
     ]
-    return (
-        approval_state.answer.passed
-        if approval_state.answer
-        else approval_state.is_open or approval_state.pause.stage in finished_stages
-    )
+    if approval_state.answer:
+        return approval_state.answer.passed
+    return approval_state.is_open or approval_state.pause.stage in finished_stages

@@ -107,12 +107,12 @@ class Picture:
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         execution_record = record(self.scene.execution, self.scene.place, self.now)
         ending = ExecutionResult(execution_record["ending"])
-        heading = Text(
-            f"{title(execution_record)} · {execution_record['execution']} · {clock(execution_record['seconds'])}"
-        )
+        result_title = title(execution_record)
+        elapsed = clock(execution_record["seconds"])
+        heading = Text(f"{result_title} · {execution_record['execution']} · {elapsed}")
         room = options.max_width - len("╭─  ─╮")
         if heading.cell_len > room:  # a truncated execution name would be useless
-            heading = Text(f"{title(execution_record)} · {clock(execution_record['seconds'])}")
+            heading = Text(f"{result_title} · {elapsed}")
         heading.truncate(room, overflow="ellipsis")
         panel = Panel(
             _draw_grid(_build_panel_rows(self.scene, execution_record, self.now)),
@@ -128,8 +128,10 @@ class Picture:
             no_wrap=not console.is_alt_screen,
         )
         drawn = console.render_lines(Group(panel, copyable), options.update(height=None))
-        room = max(0, min(NEWS, console.height - len(drawn)))
-        yield Group(panel, copyable, *_draw_recent_entries(self.scene, room, options.max_width))
+        spare_lines = max(0, min(NEWS, console.height - len(drawn)))
+        yield Group(
+            panel, copyable, *_draw_recent_entries(self.scene, spare_lines, options.max_width)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,7 +176,8 @@ def _build_panel_rows(
     scene: Scene, execution_record: Mapping[str, Any], now: float
 ) -> Iterator[tuple[str, RenderableType]]:
     """Yield a (label, content) row for each part of the deployment that has something to show."""
-    document, view = scene.place.document, view_of(scene.place.document)
+    document = scene.place.document
+    view = view_of(scene.place.document)
     if execution_record["cause"] and execution_record.get("summary"):
         yield "result", _WrappedText(execution_record["summary"], style="bold")
     yield "deploys", _describe_deployment(execution_record)
@@ -231,7 +234,8 @@ def _draw_recent_states(scene: Scene, now: float) -> Text:
     Earlier *quiet* states, such as waits and branches, are omitted. A loop of them is timed as one
     state, from the end of the last notable state.
     """
-    text, visits = Text(), scene.visits
+    text = Text()
+    visits = scene.visits
     if not visits:
         return text
     current = visits[-1]
@@ -309,7 +313,8 @@ def _build_alarms_row(document: Document) -> Iterator[tuple[str, RenderableType]
 
 def _build_cluster_rows(document: Document) -> Iterator[tuple[str, RenderableType]]:
     """Yield a row of members for each colour, and a row for any health problem in the last poll."""
-    health, view = verdict(document), view_of(document)
+    health = verdict(document)
+    view = view_of(document)
     leader = get_mapping(health, "evidence").get("leader")
     members = [node for node in view.observed_nodes() if node["standing"] in ("voter", "learner")]
     # Within each colour, "learner" sorts before "voter".

@@ -84,7 +84,8 @@ def without_advice_to_report(document: dict[str, Any]) -> dict[str, Any]:
 
 def policy(style: str, script: str) -> str:
     return (
-        f"default-src 'none'; style-src {_format_csp_hash(style)}; script-src {_format_csp_hash(script)}; "
+        f"default-src 'none'; style-src {_format_csp_hash(style)}; "
+        f"script-src {_format_csp_hash(script)}; "
         "connect-src 'self'; base-uri 'none'; form-action 'none'"
     )
 
@@ -145,14 +146,14 @@ class PageModel(Timeline):
         returned yet."""
         execution_record = record(execution, self.place, now)
         self._take_pending()
-        frames, entries = self._snapshots.frames, self.entries
+        frames = self._snapshots.frames
+        entries = self.entries
         is_held = get_mapping(execution_record, "nodeByNode").get("held")
+        is_inconclusive = execution_record["ending"] in _INCONCLUSIVE_RESULTS and not is_held
         page_data = {
             **view_of(execution_record).page(),
             "title": titled(execution_record),
-            "note": _LAST_KNOWN_STATE_NOTE
-            if execution_record["ending"] in _INCONCLUSIVE_RESULTS and not is_held
-            else "",
+            "note": _LAST_KNOWN_STATE_NOTE if is_inconclusive else "",
             "ending": execution_record["ending"],
             "cause": shown_cause(execution_record, failure_of(execution, self.place).text("\n")),
             "execution": execution.name,
@@ -173,7 +174,8 @@ class PageModel(Timeline):
             "frames": frames[self._frames_sent :],
             "news": list(map(_serialize_entry, worth_a_line(entries[self._entries_sent :]))),
         }
-        self._frames_sent, self._entries_sent = len(frames), len(entries)
+        self._frames_sent = len(frames)
+        self._entries_sent = len(entries)
         return page_data
 
     def _take_pending(self) -> None:

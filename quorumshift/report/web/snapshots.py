@@ -178,18 +178,13 @@ class SnapshotSeries:
         )
         if wait_reason := waits_for(document):
             return wait_reason
-        if running_stage == _HANDOVER_STAGE and self._handover_caption:
-            return self._handover_caption
-        if running_stage == _HANDOVER_STAGE and get_mapping(
-            get_mapping(document, "observation"), "analysis"
-        ).get("waits"):
-            return "Green has all the traffic. Checking its metrics before the handover"
-        if (
-            running_stage == _HANDOVER_STAGE
-            and self._iteration is None
-            and _are_all_members_blue(document)
-        ):
-            return "Green has all the traffic, but the blue tasks are still the voters"
+        if running_stage == _HANDOVER_STAGE:
+            if self._handover_caption:
+                return self._handover_caption
+            if get_mapping(get_mapping(document, "observation"), "analysis").get("waits"):
+                return "Green has all the traffic. Checking its metrics before the handover"
+            if self._iteration is None and _are_all_members_blue(document):
+                return "Green has all the traffic, but the blue tasks are still the voters"
         return STAGES_SAY.get(running_stage, str(self._current_fields.get("says", "")))
 
     def _parse_cluster_fields(self, document: Document) -> dict[str, Any]:
@@ -229,7 +224,8 @@ class SnapshotSeries:
             return {}
         self._observed_at = observation.at
         evidence = stored_evidence or to_json(assess(observation, self._policy).evidence)
-        healthy, leader = set(texts(evidence, "healthy")), str(evidence.get("leader") or "")
+        healthy = set(texts(evidence, "healthy"))
+        leader = str(evidence.get("leader") or "")
         labels = {
             node.address: self._view.label(node.address, self._names[node.address])
             for node in observation.nodes
@@ -261,9 +257,11 @@ class SnapshotSeries:
             )
         refusal = ""
         if state == PLAN:
-            previous, self._iteration = self._iteration, from_json(Iteration, document["plan"])
+            previous = self._iteration
+            self._iteration = from_json(Iteration, document["plan"])
             if previous and previous.goal is not self._iteration.goal:
-                goal, why = self._iteration.goal.value, self._iteration.rollback_reason
+                goal = self._iteration.goal.value
+                why = self._iteration.rollback_reason
                 self._goal_changes = [
                     *self._goal_changes,
                     {"done": len(self._completed_steps), "goal": goal, "why": why},
@@ -274,10 +272,8 @@ class SnapshotSeries:
         elif self._iteration is not None:
             refusal = from_json(StepResult, document["act"]).refused
             if not refusal:
-                self._completed_steps, self._remaining_steps = (
-                    [*self._completed_steps, *self._remaining_steps[:1]],
-                    self._remaining_steps[1:],
-                )
+                self._completed_steps = [*self._completed_steps, *self._remaining_steps[:1]]
+                self._remaining_steps = self._remaining_steps[1:]
         return self._build_handover_fields(refusal)
 
     def _build_handover_fields(self, refusal: str) -> dict[str, Any]:
@@ -323,7 +319,8 @@ def _serialize_node(
     node: Node, observation: ClusterObservation, leader: str, healthy_voters: set[str]
 ) -> dict[str, Any]:
     """Build a node's entry in a frame. A non-voter counts as healthy if its task is ready."""
-    is_voter, leader_node = node.role is RaftRole.VOTER, observation.node(leader)
+    is_voter = node.role is RaftRole.VOTER
+    leader_node = observation.node(leader)
     has_log_position = (
         node.report and node.role is not RaftRole.NON_MEMBER and not observation.declared
     )
