@@ -152,14 +152,12 @@ def _parse_hook_result(check: Document) -> HookResult:
 
 
 def failures(document: Document) -> list[Document]:
-    """List the new tasks that stopped unexpectedly, each with ``task``, ``reason`` and
-    ``exitCode``."""
+    """List the new tasks that failed, each with ``task``, ``reason`` and ``exitCode``."""
     return _get_valid_rows(get_mapping(document, "observation"), "failures", "task", "reason")
 
 
 def nodes(document: Document) -> list[Document]:
-    """List the nodes as last observed, each with ``address``, ``colour`` and ``standing`` (its
-    role)."""
+    """List the nodes as last observed, with ``address``, ``colour`` and ``standing`` (its role)."""
     clusters = (
         get_mapping(get_mapping(document, key), "cluster") for key in ("rollback", "observation")
     )
@@ -180,8 +178,7 @@ def verdict(document: Document) -> Document:
 
 
 def build_line(document: Document) -> str:
-    """Describe the image build's status in one line, or return an empty string if there's no
-    build."""
+    """Describe the image build's status, or return an empty string if there's no build."""
     build = get_mapping(document, "build")
     phase = f", phase {build['phase']}" if build.get("phase") else ""
     return f"{build['id']} {build.get('status') or 'running'}{phase}" if build.get("id") else ""
@@ -200,8 +197,7 @@ def is_declared(evidence: Document) -> bool:
 
 
 def cluster_line(evidence: Document) -> str:
-    """Summarize a verdict's evidence in one line: the members, the leader and how many are
-    healthy."""
+    """Summarize a verdict's evidence in one line: the members, the leader and their health."""
     voters, learners, healthy = (texts(evidence, key) for key in ("voters", "learners", "healthy"))
     if is_declared(evidence):
         leader_clause = f"; leader {evidence['leader']}" if evidence.get("leader") else ""

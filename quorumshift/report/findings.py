@@ -58,8 +58,7 @@ class Finding:
 
 
 def findings(document: Document) -> tuple[Finding, ...]:
-    """Return one finding for each subject in the data. If a subject has several, the last one
-    wins."""
+    """Return one finding for each subject. If a subject has several, the last one wins."""
     by_subject = {finding.about: finding for finding in _report_all(document) if finding.text}
     return tuple(by_subject.values())
 
@@ -216,8 +215,7 @@ def _report_cluster(document: Document) -> Iterator[Finding]:
 
 
 def _report_assessment_error(assessment: Document) -> Iterator[Finding]:
-    """Yield the error, its cause and any advice if the latest poll found that the deployment
-    failed."""
+    """Yield the error and any advice if the latest poll found that the deployment failed."""
     if assessment.get("error"):
         advice = f". {assessment['advice']}" if assessment.get("advice") else ""
         text = f"{assessment['error']}: {str(assessment.get('cause')).removesuffix('.')}{advice}"

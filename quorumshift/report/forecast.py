@@ -126,8 +126,7 @@ class Objective:
 def forecast(
     observation: ClusterObservation, path: Sequence[PathRow], objective: Objective
 ) -> tuple[TaskLosses, ...]:
-    """Predict the effect of losing each task at each row of ``path``, in the observation's node
-    order."""
+    """Predict the effect of losing each task at each row of ``path``, in node order."""
     return tuple(
         _predict_losses_at_row(reached(observation, caught_up(row), objective), row, objective)
         for row in path
@@ -243,8 +242,7 @@ def _predict_losses_at_row(
 def _predict_after_loss(
     observation: ClusterObservation, node: Node, leads: bool, objective: Objective
 ) -> PredictedOutcome:
-    """Predict the outcome if the node's task stops. If it leads, assume the worst election
-    result."""
+    """Predict the outcome if the node's task stops. If it leads, assume the worst election."""
     after_loss = _simulate_task_loss(observation, node)
     scenarios = (
         list(_simulate_elections(after_loss, observation, objective)) if leads else [after_loss]
@@ -360,8 +358,7 @@ def _follow_new_leader(
 
 
 def _simulate_task_loss(observation: ClusterObservation, lost_node: Node) -> ClusterObservation:
-    """Return the observation after the node's task has stopped. Only a member stays in the node
-    list."""
+    """Return the observation after the node's task has stopped. Only a member stays listed."""
     dead = replace(
         lost_node, colour=Colour.NONE, task=None, ready=False, locked_until=None, report=None
     )
@@ -377,8 +374,7 @@ def _simulate_task_loss(observation: ClusterObservation, lost_node: Node) -> Clu
 def _simulate_locks(
     observation: ClusterObservation, tasks: Sequence[str], until: float | None
 ) -> ClusterObservation:
-    """Return the observation with ``tasks`` locked until ``until``, or unlocked if that is
-    ``None``."""
+    """Return the observation with ``tasks`` locked until ``until``, or unlocked for ``None``."""
     nodes = (
         replace(node, locked_until=until) if node.task in tasks else node
         for node in observation.nodes
@@ -412,8 +408,7 @@ def _build_unhealthy_report(node: Node, template: MemberStatus) -> MemberStatus 
 
 
 def _build_planner_key(node: Node, at: float) -> object:
-    """Build a cache key from every property of the node that the planner reads, except its
-    address."""
+    """Build a cache key from every node property that the planner reads, except its address."""
     report = node.report
     return (
         node.colour,

@@ -27,8 +27,7 @@ class JobLog:
         self._chapter = ""
 
     def show(self, told: Iterable[TimelineEntry], chapter: str) -> None:
-        """Write the notable entries under their chapters, then open the group for the current
-        ``chapter``."""
+        """Write the notable entries under their chapters, then open the group for ``chapter``."""
         for entry in worth_a_line(told):
             self._open_group(entry.chapter)
             at = datetime.fromtimestamp(entry.at, UTC)
@@ -62,8 +61,7 @@ class JobLog:
         self._chapter = ""
 
     def _open_group(self, chapter: str) -> None:
-        """Switch to the log group for ``chapter``, or leave the open group if ``chapter`` is
-        empty."""
+        """Switch to the group for ``chapter``, or close the open one if ``chapter`` is empty."""
         if chapter == self._chapter:
             return
         self.close()

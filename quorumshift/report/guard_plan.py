@@ -222,7 +222,7 @@ class _Simulation:
         Each round applies the planner's step. Without a step, it ends the bake once all voters are
         healthy (``move.whole``), lets a starting task become healthy, or lets ECS act.
         """
-        if self.facts.known:  # the member list and the leader are known
+        if self.facts.known:  # the member list and any required leader are known
             self._add_row(None)
         for _ in range(_MAX_MOVES_PER_NODE * (len(self.observation.nodes) + 1)):
             analysis = self.facts
@@ -292,8 +292,7 @@ class _Simulation:
         return node
 
     def _simulate_ecs_action(self) -> bool:
-        """Start a task if ECS would, or else stop an outdated one. Return whether either
-        happened."""
+        """Start a task if ECS would, or else stop an outdated one. Return whether ECS acted."""
         for service in self._services.values():
             has_room = service.surges or len(service.tasks) < service.desired
             if has_room and len(service.tasks - service.outdated) < service.desired:
@@ -308,8 +307,7 @@ class _Simulation:
         return False
 
     def _finish_one_startup(self) -> bool:
-        """Make one current task that is still starting ready and healthy. Return whether there was
-        one."""
+        """Make one starting task ready and healthy. Return whether there was one."""
         for node in self.observation.nodes:
             is_catching_up = node.role is RaftRole.LEARNER
             has_not_rejoined = not self._managed and node.role is RaftRole.NON_MEMBER
@@ -395,8 +393,7 @@ class _Simulation:
         self.observation = replace(self.observation, nodes=tuple(filter(None, nodes)))
 
     def _refresh_reports(self) -> None:
-        """Update the status reports so that every healthy member is caught up and follows the
-        leader.
+        """Update the reports so that every healthy member is caught up and follows the leader.
 
         Each member keeps its own obstacles to leaving: ``sole_copies`` and ``cannot_leave``.
         """
@@ -424,8 +421,7 @@ class _Simulation:
         self.observation = replace(self.observation, nodes=tuple(nodes))
 
     def _add_row(self, step: Step | None) -> None:
-        """Append the simulated state after ``step`` to the path. Pass ``None`` for the initial
-        state."""
+        """Append the simulated state after ``step`` to the path. Pass ``None`` for row 0."""
         observation = self.observation
         voters = self.observation.voters
         healthy = [node for node in voters if node.address not in self._unhealthy]
@@ -464,8 +460,7 @@ class _Simulation:
 
 
 def summary(preview: PlanPreview) -> str:
-    """Describe the replacement order and its risks. Empty if the plan is blocked or replaces
-    nothing."""
+    """Describe the replacement order and its risks. Empty for a blocked or empty plan."""
     if not preview.safe or not preview.order:
         return ""
     services = [turn.service for turn in preview.order]
@@ -550,8 +545,7 @@ def guarded_text(bake_seconds: int, *, rolls_back: bool) -> str:
 
 
 def uninstalled_page(plan: Document, width: int) -> str:
-    """Format the plan for services that have no guard yet, comparing a deployment with and without
-    one."""
+    """Format the plan for services that have no guard yet, showing what a guard would change."""
     rows = [
         ("today", plan["unguarded"]),
         ("guarded", plan["guarded"]),
@@ -565,14 +559,12 @@ def uninstalled_page(plan: Document, width: int) -> str:
 
 
 def rows_of(preview: PlanPreview) -> tuple[NodeRow, ...]:
-    """Build the node table's rows for a plan, including the tasks that it assumes ECS will
-    start."""
+    """Build the node table's rows for a plan, including the assumed new tasks."""
     return node_rows(preview.observation, preview.policy, deploying=True, why_released=RELEASED)
 
 
 def _format_steps_table(path: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
-    """Format a row for each step, dropping the learners and then the voters column to fit
-    ``width``."""
+    """Format a row for each step, dropping the learners and then the voters to fit ``width``."""
     rows = [_COLUMNS, *(row_cells(index, row, nodes) for index, row in enumerate(path))]
     for omitted in ((), ("learners",), ("learners", "voters")):
         column_indexes = [index for index, name in enumerate(_COLUMNS) if name not in omitted]

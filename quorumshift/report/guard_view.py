@@ -61,8 +61,7 @@ class GuardView(View):
         return {"blue": "old", "green": "new"}
 
     def request(self) -> dict[str, Any]:
-        """Return the request's options without the traffic-shifting strategy, which doesn't
-        apply."""
+        """Return the request's options without the unused traffic-shifting strategy."""
         return {key: value for key, value in super().request().items() if key != "deploymentConfig"}
 
     def traffic(self) -> Document:
@@ -76,8 +75,7 @@ class GuardView(View):
 
     @cached_property
     def _labels(self) -> Document:
-        """The nodes' display details (such as ``name`` and ``revision``), by address and by task
-        ARN.
+        """The nodes' display details (such as ``name`` and ``revision``), by address or task ARN.
 
         The rollback's poll takes precedence, but tasks that only the deployment saw are kept.
         """
@@ -161,8 +159,7 @@ class GuardView(View):
         return ROLLING_COMMENTS.get(state) or super().comment(state)
 
     def approval_ends(self, asked_at: float) -> float:
-        """Return the deployment's own deadline in epoch seconds, since an approval can wait until
-        then."""
+        """Return the deployment's own deadline in epoch seconds, which also limits approvals."""
         history = get_mapping(get_mapping(self.document, "observation"), "memory")
         began = history.get("began", asked_at)
         return float(began + get_mapping(self.document, "timing").get("deadlineSeconds", 0))
@@ -254,8 +251,7 @@ def is_outage(document: Document) -> bool:
 
 
 def _summarize_progress(execution: Execution, position: Position) -> dict[str, Any]:
-    """Summarize a rolling deployment's progress for its JSON record. Each stage stands for one
-    node."""
+    """Summarize a rolling deployment's progress for its JSON record. Each stage is one node."""
     document = position.document
     state = DeployState.read(document)
     rollback = get_mapping(document, "rollback")

@@ -83,8 +83,7 @@ class Nodes:
         return self._address_by_task[task]
 
     def group(self, addresses: Collection[str], suffixes: dict[str, str]) -> str:
-        """List the nodes' short names, each followed by its entry in ``suffixes`` (keyed by
-        address).
+        """List the nodes' short names, each with its entry in ``suffixes`` (keyed by address).
 
         Three or more consecutive names with the same suffix become a range: ``b1*-b5* b6 g1``.
         """
@@ -98,14 +97,12 @@ class Nodes:
         return " ".join(text for run in runs for text in self._run(run, suffixes))
 
     def _run(self, run: list[str], suffixes: dict[str, str]) -> list[str]:
-        """Return the labels of consecutive nodes, collapsed to one range if there are three or
-        more."""
+        """Return the labels of consecutive nodes, or one range if there are three or more."""
         labels = [self._names[address] + suffixes.get(address, "") for address in run]
         return labels if len(run) < 3 else [f"{labels[0]}-{labels[-1]}"]
 
     def _follows(self, one: str, other: str, marks: dict[str, str]) -> bool:
-        """Whether two nodes have consecutive names, such as ``b1`` and ``b2``, and the same
-        suffix."""
+        """Whether two nodes have consecutive names, such as b1 and b2, and the same suffix."""
         first, second = self._names[one], self._names[other]
         is_consecutive = first[0] == second[0] and int(first[1:]) + 1 == int(second[1:])
         return is_consecutive and marks.get(one, "") == marks.get(other, "")
@@ -313,8 +310,7 @@ def aligned(
 
 
 def lock_remarks(rows: Sequence[NodeRow]) -> list[str]:
-    """Return sentences on which voters are unlocked and why, and which tasks someone else
-    protected."""
+    """Report which voters are unlocked and why, and which tasks someone else protected."""
     rows = _merge_duplicate_rows(rows)
     names_by_reason: dict[str, list[str]] = {}
     for row in rows:

@@ -135,8 +135,7 @@ def status_page(
 
 
 def _build_blue_green_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Build the status rows that only blue/green has: the traffic routing and the deployment's
-    stage."""
+    """Build the status rows that only blue/green has: the traffic routing and the stage."""
     deployment = _deployment(status["deployment"], begun=status["execution"] is not None)
     return [
         ("users", status["serving"]["users"]),
@@ -147,8 +146,7 @@ def _build_blue_green_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def _build_rolling_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Build the status rows for a rolling deployment that is only observed, held, absent or
-    running."""
+    """Build the status rows for a deployment that is only observed, held, absent or running."""
     deployment = status["deployment"]
     execution = status["execution"]
     hold = status["hold"]
@@ -306,8 +304,7 @@ def _list_history_remarks(record: Mapping[str, Any]) -> list[str]:
 
 
 def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
-    """Return a warning if the latest deployment of ``image`` was rolled back, or else an empty
-    string.
+    """Return a warning if the latest deployment of ``image`` was rolled back, or an empty string.
 
     ``records`` must be newest first. Being superseded by another deployment doesn't count.
     """
@@ -398,8 +395,7 @@ def _build_traffic_and_handover_rows(preview: Preview, bake_minutes: int) -> lis
 
 
 def _build_change_rows(preview: Preview) -> list[tuple[str, str]]:
-    """Build a row for each difference between the old and new revisions, labelling only the
-    first."""
+    """Build a row for each difference between the revisions, labelling only the first."""
     if preview.changes is None:
         return [("changes", "only the image, which has not been built yet")]
     if not preview.changes and preview.others:

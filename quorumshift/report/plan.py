@@ -85,8 +85,7 @@ def columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
 
 
 def row_cells(index: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
-    """Format the cells of one row of the path, marking locked and unhealthy nodes as in the
-    legend."""
+    """Format the cells of a path row, marking locked and unhealthy nodes as in the legend."""
     suffixes: dict[str, str] = {
         address: ("*" if address in row.locked else "") + ("!" if address in row.unhealthy else "")
         for address in (*row.voters, *row.learners)
@@ -132,8 +131,7 @@ def grid(
     title: str = TITLE,
     meanings: Mapping[str, str] = MEANINGS,
 ) -> list[str]:
-    """Format the effect of losing each node (a column) at each step (a row), with a title and
-    legend.
+    """Format the effect of losing each node (a column) at each step (a row), with a legend.
 
     Columns that don't fit in ``width`` continue in another block below.
     """
@@ -290,8 +288,7 @@ def _explain_assumed_tasks(preview: PlanPreview) -> str:
 
 
 def _describe_excluded_deployment(preview: PlanPreview) -> str:
-    """Point out a running deployment that the plan ignores. Without its ID, every task counts as
-    blue."""
+    """Point out a running deployment that the plan ignores. Without its ID, all tasks are blue."""
     return (
         f"Deployment {preview.busy} is in progress, but is not included here (to include it, "
         f"pass --deployment={preview.busy})"  # an id of ECS may begin with a hyphen

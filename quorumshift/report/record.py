@@ -61,8 +61,7 @@ _STATUS = {
 
 
 def worth_a_line(entries: Iterable[TimelineEntry]) -> list[TimelineEntry]:
-    """Drop the entries for quiet states, and for the execution's end, which the record already
-    shows."""
+    """Drop the entries for quiet states, and for the execution's end, which the record shows."""
     return [
         entry
         for entry in entries
@@ -118,8 +117,7 @@ def title(document: Document, heading: str = "") -> str:
 
 
 def head(document: Document) -> str:
-    """Describe the result in a word or two. Only rolling deployments are restored, superseded or
-    held."""
+    """Describe the result briefly. Only rolling deployments are restored, superseded or held."""
     result = ExecutionResult(document["ending"])
     rolling = get_mapping(document, "nodeByNode")
     if result is ExecutionResult.DEPLOYED and rolling.get("restores"):
@@ -171,8 +169,7 @@ def _build_summary(document: Document, state: DeployState) -> str:
 
 
 def shown_cause(document: Document, cause: str) -> str:
-    """Return the cause to print below the title. After a rollback, omit a digest that would be
-    repeated."""
+    """Return the cause to print below the title. After a rollback, omit a repeated digest."""
     is_rolled_back = head(document) == HEADS[ExecutionResult.ROLLED_BACK]
     return without_repeated_digest(cause) if is_rolled_back else cause
 
@@ -228,8 +225,7 @@ def next_command(execution: Execution, position: Position) -> Command:
 
 
 def facts(document: Document) -> dict[str, str]:
-    """Map a label to the display text of each detail in a record, omitting those that don't
-    apply."""
+    """Map a label to the display text of each detail in a record, omitting empty ones."""
     request = document["request"]
     revision = get_mapping(document, "revision")
     rolling = get_mapping(document, "nodeByNode")
@@ -304,8 +300,7 @@ def record(execution: Execution, position: Position, now: float) -> dict[str, An
 
 
 def what(request: Document) -> str:
-    """Describe in a few words what a request deploys. Accepts the raw input or the validated
-    request."""
+    """Describe briefly what a request deploys. Accepts the raw input or the validated request."""
     if request.get("follow"):
         return FOLLOWS
     if request.get("restart"):

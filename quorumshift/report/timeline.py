@@ -117,8 +117,7 @@ class Timeline:
         return new_entries
 
     def _visit(self, event: Event) -> None:
-        """Record that a state was entered, was left or had a failed attempt, and update the
-        chapter."""
+        """Record that a state was entered, left or failed, and update the chapter."""
         # An unknown state, from another release, stays in the previous state's chapter.
         if event.type in (EventType.ENTERED, EventType.LEFT) and event.state in STATES:
             self._base_chapter = STATES[event.state].chapter
@@ -136,8 +135,7 @@ class Timeline:
             self.visits[-1] = replace(self.visits[-1], left=event.at)
 
     def _read(self, event: Event) -> Iterator[tuple[str, str, dict[str, Any]]]:
-        """Yield (kind, text, data) for each entry that the event causes, and store any state
-        output."""
+        """Yield (kind, text, data) for each entry from the event, and store any state output."""
         if event.type is EventType.ENTERED:
             yield "state", event.state, {"state": event.state}
         if event.type is EventType.FAILED:
@@ -153,8 +151,7 @@ class Timeline:
             yield from self._changes()
 
     def _changes(self) -> Iterator[tuple[str, str, dict[str, Any]]]:
-        """Yield (kind, text, data) for each fact in the execution's data that is new or has
-        changed.
+        """Yield (kind, text, data) for each fact in the execution's data that is new or changed.
 
         Also remember the latest stage, which becomes part of the chapter's name.
         """

@@ -79,8 +79,7 @@ class View:
         return {"revision": str(get_mapping(self.document, "revision").get("to") or "")}
 
     def expects(self, verdict: Document) -> bool:
-        """Whether this health verdict is normal during a deployment, so that reports omit its
-        reasons."""
+        """Whether this health verdict is normal during a deployment, and needs no explanation."""
         return verdict.get("decision") == "proceed"
 
     def undone_by(self, rollback: object) -> object:
@@ -93,8 +92,7 @@ class View:
         return revisions_of(state)
 
     def handovers_of(self) -> str:
-        """Return the deployment ID under which to look up handover executions, or an empty
-        string."""
+        """Return the deployment ID for looking up handover executions, or an empty string."""
         return str(get_mapping(self.document, "deployment").get("id") or "")
 
     def progress(self, execution: Execution, place: Position) -> dict[str, Any]:
@@ -108,8 +106,7 @@ class View:
         return {}
 
     def button(self, does: str, pause: ApprovalPoint | None, *, approves: bool = False) -> str:
-        """Describe the effect of a button on the live page. ``default_text`` is the blue/green
-        wording.
+        """Describe what a live page button does. ``default_text`` is the blue/green wording.
 
         The button approves or rejects at ``pause``, or stops the deployment if that is ``None``.
         """

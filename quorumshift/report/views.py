@@ -12,6 +12,5 @@ from quorumshift.report.view import View
 
 
 def view_of(document: Document, default_view: type[View] = View) -> View:
-    """Return a ``GuardView`` for a rolling deployment's data or record, or else a
-    ``default_view``."""
+    """Return a ``GuardView`` for a rolling deployment's data or record, or a ``default_view``."""
     return GuardView(document) if document.get(MARK) else default_view(document)

@@ -357,8 +357,7 @@ class Drawn:
         self._scene = replace(scene(execution, Timeline(), time.time()), page=page)
 
     def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
-        """Redraw from the updated timeline. It already includes the new entries, so they're
-        unused."""
+        """Redraw from the updated timeline. It already includes the new entries."""
         self._scene = replace(scene(execution, timeline, time.time()), page=self._page)
         self.redraw()
 

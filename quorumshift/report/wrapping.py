@@ -78,8 +78,7 @@ def wrap_with_prefix(prefix: str, text: str, columns: int = 0) -> list[str]:
 
 
 def fold_with_log(prefix: str, text: str, columns: int = 0) -> list[str]:
-    """Wrap like :func:`wrap_with_prefix`, but start a new line for each quoted log line (``|
-    …``)."""
+    """Wrap like :func:`wrap_with_prefix`, but break before each quoted log line (``| …``)."""
     first, *others = re.split(r"\n(\| .*)", text)
     indent = " " * length(prefix)
     indented = [
@@ -89,8 +88,7 @@ def fold_with_log(prefix: str, text: str, columns: int = 0) -> list[str]:
 
 
 def shortened(text: str, columns: int) -> str:
-    """Escape ``text`` and fit it on one line, replacing the words that don't fit with an
-    ellipsis."""
+    """Escape ``text`` and fit it on one line, replacing any excess words with an ellipsis."""
     line = one_line(text)
     return line if length(line) <= columns else f"{wrap_with_prefix('', line, columns - 2)[0]} …"
 
@@ -113,8 +111,7 @@ def wrap_for_terminal(text: str, stream: TextIO) -> str:
 
 
 def log_line(prefix: str, text: str, stream: TextIO) -> str:
-    """Format an escaped log entry, wrapping it only if ``stream`` is a terminal that's too
-    narrow."""
+    """Format an escaped log entry, wrapping it only if ``stream`` is a narrow terminal."""
     if columns := columns_of(stream):
         return "\n".join(wrap_with_prefix(prefix, text, columns)) or prefix
     return prefix + one_line(text)

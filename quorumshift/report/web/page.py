@@ -136,14 +136,12 @@ class PageModel(Timeline):
         self._pending += [(event, self._snapshots.take_handover) for event in events]
 
     def whole(self, execution: Execution, now: float) -> dict[str, Any]:
-        """Build the page's JSON data with every frame and entry so far. ``now`` is in epoch
-        seconds."""
+        """Build the page's JSON data with all frames and entries. ``now`` is in epoch seconds."""
         self._frames_sent = self._entries_sent = 0
         return self.more(execution, now)
 
     def more(self, execution: Execution, now: float) -> dict[str, Any]:
-        """Build the page's JSON data with only the ``frames`` and ``news`` that haven't been
-        returned yet."""
+        """Build the page's JSON data with only the ``frames`` and ``news`` not yet returned."""
         execution_record = record(execution, self.place, now)
         self._take_pending()
         frames = self._snapshots.frames
@@ -196,8 +194,7 @@ def _parse_name_and_region(execution: Execution) -> dict[str, str]:
 
 
 def _serialize_entry(entry: TimelineEntry) -> dict[str, Any]:
-    """Convert a timeline entry to JSON for the page, flagging failures and failed tasks as
-    ``bad``."""
+    """Convert a timeline entry to JSON, flagging failures and failed tasks as ``bad``."""
     is_bad = entry.is_failure or entry.kind == "task"
     fields = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
     return {**fields, "bad": True} if is_bad else fields

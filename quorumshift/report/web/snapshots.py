@@ -93,8 +93,7 @@ class SnapshotSeries:
         """When the displayed state of the cluster was observed."""
 
     def take(self, event: Event) -> None:
-        """Add a ``deploy`` event. Entering a state sets the caption, and leaving one supplies new
-        data."""
+        """Add a ``deploy`` event. Entering a state sets the caption, and leaving one adds data."""
         self._view = view_of(event.document, type(self._view))
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].quiet:
@@ -106,8 +105,7 @@ class SnapshotSeries:
             )
 
     def take_handover(self, event: Event) -> None:
-        """Add a ``handover`` event. Only the output of its observe, plan and act states makes a
-        frame."""
+        """Add a ``handover`` event. Only its observe, plan and act states produce frames."""
         if event.type is EventType.ENDED:
             self._handover_caption = ""
         if event.type is not EventType.LEFT or event.state not in (OBSERVE, PLAN, ACT):
@@ -146,8 +144,7 @@ class SnapshotSeries:
         return fields | self._view.frame()
 
     def _track_approval(self, event: Event) -> dict[str, Any]:
-        """Return the ``approval`` field while an approval is pending, and clear the field
-        afterwards."""
+        """Return the ``approval`` field while an approval is pending, and clear it afterwards."""
         document = event.document
         stage_statuses = {stage["name"]: stage["status"] for stage in stages(document)}
         if (
@@ -161,8 +158,7 @@ class SnapshotSeries:
         return {"approval": {"testUrl": approval(document).test_url, "until": until}}
 
     def _choose_caption(self, document: Document, stage_rows: list[Document]) -> str:
-        """Describe what the deployment is doing, or keep the previous caption if nothing
-        applies."""
+        """Describe what the deployment is doing, defaulting to the previous caption."""
         stop = get_mapping(document, "stop")
         if stop.get("unstoppable"):
             return "The deployment can no longer be stopped, and will run to completion"
@@ -188,8 +184,7 @@ class SnapshotSeries:
         return STAGES_SAY.get(running_stage, str(self._current_fields.get("says", "")))
 
     def _parse_cluster_fields(self, document: Document) -> dict[str, Any]:
-        """Build the ``nodes`` and ``cluster`` fields from the latest poll, if it has a valid
-        observation.
+        """Build the ``nodes`` and ``cluster`` fields from the latest poll's observation, if valid.
 
         The first observation also determines which tasks are displayed as the old version.
         """
